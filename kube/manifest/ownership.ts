@@ -88,6 +88,10 @@ export function appliedKeys({ metadata }: KubeObject, field: string): readonly s
 export const isSetByUs = (object: KubeObject, ...path: readonly string[]): boolean =>
   managersOf(object, fieldSetPath(...path)).some(({ manager }) => manager === fieldManager)
 
+/** Whether we gave the field its value by a patch, as a drill does, and not from a manifest. */
+export const isPatchedByUs = (object: KubeObject, ...path: readonly string[]): boolean =>
+  managersOf(object, fieldSetPath(...path)).some(entry => entry.manager === fieldManager && !isOurApply(entry))
+
 /** Whether a user has set this field, or one below it, with kubectl. */
 export const isSetByKubectl = (object: KubeObject, ...path: readonly string[]): boolean =>
   managersOf(object, fieldSetPath(...path)).some(({ manager }) => manager.startsWith('kubectl'))

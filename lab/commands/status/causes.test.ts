@@ -39,9 +39,9 @@ const creating = (seconds: number) => ({
     containerStatuses: [{ restartCount: 0, state: { waiting: { reason: 'ContainerCreating' } } }],
   },
 })
-function misspelledSelector(labeller: string) {
+function misspelledSelector(labeller: string, manager = 'kubectl-edit', operation = 'Update') {
   const { labels, managedFields } = labelledBy('test.shop', labeller)
-  const edit = { manager: 'kubectl-edit', fieldsV1: { 'f:spec': { 'f:selector': {} } } }
+  const edit = { manager, operation, fieldsV1: { 'f:spec': { 'f:selector': {} } } }
   return { metadata: { labels, managedFields: [...managedFields, edit] }, spec: { selector: { app: 'wbe' } } }
 }
 
@@ -246,6 +246,18 @@ test.each<[string, (lab: FakeLab) => unknown, ...unknown[]]>([
     },
     70,
     expect.stringMatching(/^Service default\/web > up\nIf up does not undo the edit: .* get pods --show-labels$/),
+  ],
+  [
+    'a selector of the manifests that a drill has patched',
+    lab => lab.edit('Service', 'web', misspelledSelector('andamio', 'andamio')),
+    70,
+    'Service default/web > kubectl -n default get pods --show-labels',
+  ],
+  [
+    'a wrong selector that the manifests declare',
+    lab => lab.edit('Service', 'web', misspelledSelector('andamio', 'andamio', 'Apply')),
+    0,
+    'Service default/web > kubectl -n default get pods --show-labels',
   ],
   [
     'a wrong selector of a Service that has inherited our label',

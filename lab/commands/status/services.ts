@@ -7,7 +7,7 @@ import type { Run } from '../../../engine/play/run.ts'
 import { type AnyObject, type KubeObject, type Pod, refOf, type Service, showRef } from '../../../kube/api/objects.ts'
 import { type ClusterReader, listWorkloads } from '../../../kube/api/reader.ts'
 import { podState } from '../../../kube/api/readiness.ts'
-import { isManagedByLab, isSetByKubectl } from '../../../kube/manifest/ownership.ts'
+import { isManagedByLab, isPatchedByUs, isSetByKubectl } from '../../../kube/manifest/ownership.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { valuesAt } from '../../../kube/manifest/references.ts'
 import { type Cause, kubectl } from './causes.ts'
@@ -28,10 +28,6 @@ export const isServing = (pod: Pod): boolean => pod.status.phase === 'Running' &
 
 export const portsOf = (pod: Pod): readonly ContainerPort[] =>
   [...valuesAt(pod, 'spec.containers.ports'), ...valuesAt(pod, 'spec.initContainers.ports')] as ContainerPort[]
-
-/** Whether the lab manages this Service and someone set the field with kubectl. */
-const isEditedByHand = (lab: string, service: Service, field: 'selector' | 'ports'): boolean =>
-  isManagedByLab(lab, service) && isSetByKubectl(service, 'spec', field)
 
 /** Sends no extra request for a healthy lab. An unedited Service only gets a warning: its pods may come later. */
 export async function serviceCauses(
@@ -54,10 +50,13 @@ export async function serviceCauses(
     if (message === undefined) return []
     const cause = { part, message: `${part} ${message}` }
     const next = kubectl(run.lab, `-n ${namespace} ${args}`)
+    const field = withoutPods.includes(service) ? 'selector' : 'ports'
+    const isManaged = isManagedByLab(run.lab.name, service)
     // An apply keeps a field that the manifest lacks, such as an added port.
-    if (isEditedByHand(run.lab.name, service, withoutPods.includes(service) ? 'selector' : 'ports'))
+    if (isManaged && isSetByKubectl(service, 'spec', field))
       return [{ ...cause, next: `${commandFor(run.lab, 'up')}\nIf up does not undo the edit: ${next}` }]
-    return [{ ...cause, next, severity: errorIf(part === showRef(dnsService)) }]
+    const isDrill = isManaged && isPatchedByUs(service, 'spec', field)
+    return [{ ...cause, next, severity: errorIf(isDrill || part === showRef(dnsService)) }]
   })
   return (await Promise.all(causes)).flat()
 }
