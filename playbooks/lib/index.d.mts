@@ -474,7 +474,10 @@ type Answer<S> = Present<S> | Absent | Unknown;
 type HostProbe<S extends Json> = any;
 /** Reads something other than a shell: an API, this machine, a registry. Concurrent on one session. */
 type ApiProbe<S extends Json, R = unknown> = any;
-/** Two probes with one combined answer: a worker's state depends on its files and on the cluster's API. */
+/**
+ * Two probes with one combined answer: a worker's state depends on its files and on the cluster's API. A change of its
+ * resource counts as an earlier change on both targets.
+ */
 type JointProbe<S extends Json> = any;
 type Probe<S extends Json> = HostProbe<S> | ApiProbe<S, any> | JointProbe<S>;
 /** Anything with an API: the cluster, a registry, a cloud account, this machine. R only reads, W may write. */
