@@ -45,22 +45,32 @@ export const aptKeys: MirrorStep = {
 const codenames = ['bookworm', 'trixie'] as const
 const sources = ['./packages/', './apt/'].map(folder => fileURLToPath(new URL(folder, import.meta.url)))
 
-const kubernetesPath = (version: string): string => `pkgs.k8s.io/core:/stable:/v${minorOf(version)}/deb`
+const kubernetesRoot = 'pkgs.k8s.io/core:/stable:'
+const kubernetesPath = (version: string): string => `${kubernetesRoot}/v${minorOf(version)}/deb`
 
-/** Paths below the mirror's address: one folder per upstream host, with the host's own layout. */
+/** Paths below the mirror's address, for the default version. Each upstream host has a folder with its layout. */
 export const aptPaths = {
   kubernetes: kubernetesPath(versions.kubernetes.version),
   docker: 'download.docker.com/linux/debian',
 } as const
 
+const keyNames = { kubernetes: 'Release.key', docker: 'gpg' } as const
+
 /**
- * The key that has signed each repository, relative to the output of the `apt` step. After an import it may differ from
+ * A repository in the output of an `apt` step, and the key that has signed it. After an import that key may differ from
  * the one that `aptKeys` has made on this machine.
  */
-export const aptKeyPaths = {
-  kubernetes: `${aptPaths.kubernetes}/Release.key`,
-  docker: `${aptPaths.docker}/gpg`,
-} as const
+export async function findRepository(aptRoot: string, vendor: Vendor): Promise<Record<'folder' | 'keyFile', string>> {
+  const folder = vendor === 'docker' ? join(aptRoot, aptPaths.docker) : await findKubernetesFolder(aptRoot)
+  return { folder, keyFile: join(folder, keyNames[vendor]) }
+}
+
+/** Its minor is the lab's. Parts of 0.6.0 and earlier have their default minor beside it. */
+async function findKubernetesFolder(aptRoot: string): Promise<string> {
+  const minors = await readdir(join(aptRoot, kubernetesRoot))
+  const [latest = ''] = minors.sort((one, other) => other.localeCompare(one, 'en', { numeric: true }))
+  return join(aptRoot, kubernetesRoot, latest, 'deb')
+}
 
 /** Both package repositories, as static files. */
 export const aptFor = (kubernetes: string): MirrorStep => ({
@@ -85,10 +95,11 @@ export async function localRepositories(
   release: DebianRelease,
 ): Promise<string> {
   async function describe(vendor: Vendor, suites: string): Promise<string> {
+    const { folder, keyFile } = await findRepository(work.outputOf(apt), vendor)
     // apt 3 with gpgv ignores an armoured key unless its name ends in .asc.
     const key = join(work.scratch, publicKeyFile(vendor))
-    await cp(join(work.outputOf(apt), aptKeyPaths[vendor]), key)
-    return `Types: deb\nURIs: copy:${join(work.outputOf(apt), aptPaths[vendor])}\n${suites}\nSigned-By: ${key}\n`
+    await cp(keyFile, key)
+    return `Types: deb\nURIs: copy:${folder}\n${suites}\nSigned-By: ${key}\n`
   }
   return [
     await describe('kubernetes', 'Suites: ./'),
@@ -125,7 +136,7 @@ async function kubernetesRepository(work: StepWork, patch: string): Promise<void
     },
     secretKeyFile: join(work.outputOf(aptKeys), secretKeyFile('kubernetes')),
   })
-  await cp(join(work.outputOf(aptKeys), publicKeyFile('kubernetes')), join(root, 'Release.key'))
+  await cp(join(work.outputOf(aptKeys), publicKeyFile('kubernetes')), join(root, keyNames.kubernetes))
 }
 
 /**
@@ -148,5 +159,5 @@ async function dockerRepository(work: StepWork): Promise<void> {
       release: { origin: 'Docker', label: 'Docker CE', suite: codename, codename, components: 'stable' },
       secretKeyFile: join(work.outputOf(aptKeys), secretKeyFile('docker')),
     })
-  await cp(join(work.outputOf(aptKeys), publicKeyFile('docker')), join(work.out, aptKeyPaths.docker))
+  await cp(join(work.outputOf(aptKeys), publicKeyFile('docker')), join(root, keyNames.docker))
 }

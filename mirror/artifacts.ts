@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fingerprints } from '../engine/resources/openpgp.ts'
-import { apt, aptKeyPaths, aptKeys, type Vendor } from './apt.ts'
+import { apt, aptKeys, findRepository, type Vendor } from './apt.ts'
 import { registryProgram } from './image-programs.ts'
 import { kernel } from './kernel.ts'
 import { partFolder } from './lab-parts.ts'
@@ -40,6 +40,7 @@ export async function mirrorArtifacts(cacheFolder: string, stateFolder?: string)
 
 /** Public key of a repository, for a built mirror: armoured, with its fingerprint of 40 hex digits. */
 export async function aptKey(aptRoot: string, vendor: Vendor): Promise<{ key: string; fingerprint: string }> {
-  const key = await readFile(join(aptRoot, aptKeyPaths[vendor]), 'utf8')
+  const { keyFile } = await findRepository(aptRoot, vendor)
+  const key = await readFile(keyFile, 'utf8')
   return { key, fingerprint: fingerprints(key)[0] as string }
 }
