@@ -16,6 +16,13 @@ logs() {
 
 restarts() { { echo 0; logs "$1" | sed 's,.*/,,; s,.log,,'; } | sort -n | tail -n 1; }
 
+# Saves the last errors of a component. The kubelet may remove a crashed container's log before the next has a line.
+save_errors() {
+  errors=' F ([Ee]rror|[EF][0-9]{4}|flag provided|."level":"(error|fatal)")'
+  found=$(logs "$1" | xargs -r grep -shE "$errors" | cut -d' ' -f4- | uniq | tail -n 6)
+  if [ -n "$found" ]; then printf '%s\n' "$found" >"$work/$1.errors"; fi
+}
+
 # Asks without a login, as the kubelet and HAProxy do. kubectl would prompt for a password; Kubernetes ignores it.
 probe() {
   NO_PROXY='*' kubectl --kubeconfig /dev/null --server "$1" --username none --password none \
@@ -65,7 +72,11 @@ await() {
   if [ "$1" = kube-apiserver ]; then most=$(($(restarts "$1") + 3)); fi
   until pid=$(pidof -s "$1") && [ "$pid" != "$old" ] && ready "$1" "$2"; do
     if [ "$refusals" -ge 3 ]; then refused="It runs, but refuses the kubelet's anonymous probe: $answer"; return 1; fi
-    if [ -e "$work/$1.pid" ] && [ "$(restarts "$1")" -ge "$most" ]; then return 1; fi
+    if [ -e "$work/$1.pid" ]; then
+      count=$(restarts "$1")
+      if [ "$count" -gt 0 ]; then save_errors "$1"; fi
+      [ "$count" -lt "$most" ] || return 1
+    fi
     [ "$(date +%s)" -lt "$end" ] || return 1
     end_old_api_server
     sleep 2
@@ -126,8 +137,8 @@ replace_manifests() {
   if [ -z "$failed" ]; then rm -rf "$work"; return; fi
 
   broken=$failed
-  errors=' F ([Ee]rror|[EF][0-9]{4}|flag provided|."level":"(error|fatal)")'
-  log=$(logs "$broken" | xargs -r grep -hE "$errors" | cut -d' ' -f4- | uniq | tail -n 6)
+  save_errors "$broken"
+  log=$(cat "$work/$broken.errors" 2>/dev/null || :)
   # An etcd that has started in a new version may have converted its data.
   if [ "$broken" != etcd ] && [ "$(etcd_image "$work/old")" != "$(etcd_image "$manifests")" ]; then
     rm -f "$work/old/etcd.yaml"

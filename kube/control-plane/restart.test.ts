@@ -38,6 +38,7 @@ sleep() (
     if grep -qe --bad "$file"; then
       rm "running/$name"; mkdir -p "$logs"
       echo '2026Z stderr F Error: unknown flag: --bad' >"$logs/$(ls "$logs" | wc -l).log"
+      if [ -e collects ] && [ -e "$logs/3.log" ]; then rm "$logs"/*; : >"$logs/3.log"; fi
     elif grep -qe --late "$file" && [ ! -e "$logs" ]; then
       rm "running/$name"; mkdir -p "$logs"; : >"$logs/3.log"
     fi
@@ -173,6 +174,13 @@ test.each(components)('if %s keeps crashing, all components get their previous m
     },
   })
   expect(flagsInEffect()).toBe('--old --old --old --old')
+})
+
+test("the error is shown although the kubelet has removed the crashed containers' logs", async () => {
+  write(`${root}/collects`, '')
+  await expect(restart({ 'kube-apiserver': '--bad' })).rejects.toMatchObject({
+    failure: { stderr: ['Error: unknown flag: --bad'] },
+  })
 })
 
 test('restarts while etcd was away do not count against the API server', async () => {
