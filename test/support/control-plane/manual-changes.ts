@@ -32,7 +32,9 @@ export const ofObjectsAndWorkers: readonly ManualChange[] = [
   change(
     'cp',
     'DaemonSet kube-proxy --v',
-    edit('daemonset kube-proxy', 's/^\\( *\\)- --hostname-override.*/&\\n\\1- --v=4/'),
+    // Otherwise the rollout may end between `--check` and `up`.
+    `${edit('daemonset kube-proxy', 's/^\\( *\\)- --hostname-override.*/&\\n\\1- --v=4/')}
+${kubectl} rollout status daemonset/kube-proxy --timeout 100s`,
   ),
   change(
     'worker1',
