@@ -48,6 +48,13 @@ test('finds all imported sources, and packages in their installed versions', () 
   ])
 })
 
+test.each(['broker', 'server'])('package.json pins all packages in the tag of the %s, so that archives fit', name => {
+  const { dependencies } = JSON.parse(readFileSync(join(project, 'package.json'), 'utf8'))
+  const { pinned } = bundleInputs({ root: project, entry: `images/file-manager/${name}/main.ts` })
+  const exact = Object.entries(dependencies).map(pair => pair.join(' '))
+  expect(pinned.filter(line => !exact.includes(line))).toEqual(['node20'])
+})
+
 test('the bundle runs without packages, and is reproducible', async () => {
   const [one, other] = [join(root, 'out/one.mjs'), join(root, 'out/other.mjs')]
   await bundle({ root, entry }, one)
