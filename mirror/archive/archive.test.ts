@@ -3,9 +3,11 @@ import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, readlink, stat, symlink, truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
+import { write } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
+import { kernelChoiceFile } from '../kernel-source.ts'
 import { folderOf } from '../step-key.ts'
 import { buildOptions, stepOf } from '../testing/fixtures.ts'
 import { writeArchive } from './export.ts'
@@ -54,6 +56,13 @@ test('an import restores modes, links and holes, and a second one adds nothing',
   expect([size, blocks < 1000, mode & 0o100]).toEqual([2 ** 26, true, 0o100])
   expect(await readlink(join(imported, 'link'))).toBe('/usr/bin/env')
   expect(await importInto()).toMatchObject({ steps: 0, images: 0 })
+})
+
+test("an archive names the kernel's source, but no path of the exporter", async () => {
+  write(kernelChoiceFile(at('teacher')), JSON.stringify({ version: '7.3', archive: at('teacher/linux.deb') }))
+  await writeArchive(at('class.tar'), { steps, addImages: async () => [] }, buildOptions(at('teacher')))
+  const manifest = execFileSync('tar', ['-xOf', at('class.tar'), 'mirror.json'], { encoding: 'utf8' })
+  expect(JSON.parse(manifest).kernelChoice).toEqual({ version: '7.3', archive: '' })
 })
 
 test('a truncated archive is refused wherever it was cut, and the complete one is imported afterwards', async () => {

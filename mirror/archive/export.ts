@@ -30,6 +30,7 @@ export function writeArchive(
   return withStagingFolder(options, async staging => {
     const imagesFolder = join(staging, imagesMember)
     await mkdir(imagesFolder)
+    const kernelChoice = readJson<Manifest['kernelChoice']>(kernelChoiceFile(cacheFolder))
     const manifest: Manifest = {
       format: 1,
       release: thisRelease,
@@ -37,7 +38,8 @@ export function writeArchive(
       steps: {},
       images: await addImages(new ImageCache(imagesFolder)),
       checksums: {},
-      kernelChoice: readJson(kernelChoiceFile(cacheFolder)),
+      // The path of the source package holds only on this machine.
+      kernelChoice: kernelChoice && { ...kernelChoice, archive: '' },
     }
     for (const step of steps) manifest.steps[step.name] = await keyOf(step, cacheFolder)
     const members = [...steps.map(({ name }) => name), imagesMember]

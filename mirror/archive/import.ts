@@ -183,7 +183,7 @@ const damagedArchiveError = (file: string, cause: string): AndamioError =>
     message: 'This is not a complete mirror archive; nothing was imported',
     place: file,
     cause,
-    next: 'Copy or download it again, and compare its sha256sum with the one that --export has printed.',
+    next: 'Copy or download it again, and compare its sha256sum with the one in SHA256SUMS, or that --export has printed.',
   })
 
 const releaseMismatchError = (file: string, cause: string): AndamioError =>
