@@ -3,7 +3,8 @@
 import { command } from './lib/playbook.mjs'
 
 await command('cost', {
-  details: 'First what this lab would cost, then for each lab in the account: per hour, so far, and when it expires.',
+  details:
+    'First what this lab would cost, then for each lab in the account: per hour, since its last start, and its expiry.',
   uses: ['inventory', 'json', 'verbose'],
   examples: ['--inventory ec2       all labs in the account and region of this inventory'],
   exits: [0, 64, 70, 130],

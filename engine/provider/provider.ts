@@ -201,3 +201,6 @@ export interface ProviderContext {
 /** The end of the advice for `lab-name-taken`. */
 export const orphanAdvice =
   'If that lab is yours and its state folder is lost, down --orphans removes it with all its data.'
+
+/** The month that prices refer to. */
+export const hoursOfMonth = 730

@@ -2325,7 +2325,7 @@ interface BackupOptions {
 declare const backup$1: (options?: BackupOptions) => Step;
 /** Shows what the inventory's lab would cost; needs no account. */
 declare const estimate: () => Step;
-/** Shows the cost of each lab in the account, per hour and so far. */
+/** Shows the cost of each lab in the account, per hour and since its last start. */
 declare function cost(): Step;
 /** Lists expired labs. Throws `labs-expired` if there are any. */
 declare function expired(): Step;

@@ -1,11 +1,17 @@
 import type { Instance, Volume } from '@aws-sdk/client-ec2'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
-import type { Bill, BilledDisk, BilledHost, Description } from '../../engine/provider/provider.ts'
+import {
+  type Bill,
+  type BilledDisk,
+  type BilledHost,
+  type Description,
+  hoursOfMonth,
+} from '../../engine/provider/provider.ts'
 import { counted } from '../../engine/report/text.ts'
 import { type Account, describeAccount } from './account.ts'
 import { type Ec2Lab, filterOwned } from './lab.ts'
 import { describeInstance, gibibytes, type HostSpec } from './launch.ts'
-import { type Estimate, estimate, hoursOfMonth, mostExpensiveType, pricesDate } from './prices.ts'
+import { type Estimate, estimate, mostExpensiveType, pricesDate } from './prices.ts'
 import {
   type InstanceInfo,
   idTag,

@@ -1,3 +1,5 @@
+import { hoursOfMonth } from '../../engine/provider/provider.ts'
+
 /**
  * When these prices were last checked. aws.amazon.com/ec2/pricing/on-demand was unreachable then, so these are the
  * prices that ten other tables agree on.
@@ -81,7 +83,6 @@ const diskMargin = 1.2
 const publicAddressHourly = 0.005
 /** USD per month for a GiB of gp3 in us-east-1. */
 const gibibyteMonthly = 0.08
-export const hoursOfMonth = 730
 
 interface Priced {
   readonly type: string

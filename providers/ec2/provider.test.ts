@@ -198,7 +198,9 @@ test('unknown entries of a missing host are explained once, and only if there ar
   expect(notices).toEqual([
     expect.stringMatching(/^No host with this image was set up yet, .* The first up records them/),
   ])
-  expect(estimate?.()).toMatch(/^The lab of test\.yaml costs about 0\.0\d USD an hour, .* until it is removed\.$/)
+  expect(estimate?.()).toMatch(
+    /^A new lab of test\.yaml would cost about 0\.0\d USD an hour, .* until it is removed\.$/,
+  )
 })
 
 test('what cannot work on EC2 is refused for a new lab, and only a warning for one that runs', async () => {

@@ -285,7 +285,8 @@ export function ec2Provider(context: ProviderContext, options: Ec2Options): Prov
       explained ||= result === undefined
       return result
     },
-    estimate: () => `The lab of ${context.lab.file} costs ${describePrice(forecastCost(settings.region, specs))}`,
+    estimate: () =>
+      `A new lab of ${context.lab.file} would cost ${describePrice(forecastCost(settings.region, specs))}`,
   }
 }
 

@@ -133,12 +133,15 @@ test('reports an expiry only if a login has set it, and none for stopped hosts a
     disks: [disk],
   }
   const textsOf = (events: readonly Event[]) => events.flatMap(event => (event.type === 'notice' ? event.text : []))
-  const ends = textsOf(await eventsOf(cost(), async () => bill)).map(text => text.split('USD so far, ')[1])
+  const texts = textsOf(await eventsOf(cost(), async () => bill))
+  const totals = texts.map(text => /USD since the last start|[\d.]+ USD a month/.exec(text)?.[0])
+  expect(totals).toEqual(['USD since the last start', '7.30 USD a month', '7.30 USD a month', '182.50 USD a month'])
+  const ends = texts.map(text => text.split(/(?:last start|a month), /)[1])
   const over = 'expires at 2999-01-01 00:00 UTC'
   expect(ends).toEqual([
     `${over}, then ends by itself; nfs is stopped but not deleted`,
     'never ends by itself; nfs is stopped but not deleted',
-    `${over}, and never ends by itself; nfs is stopped but not deleted`,
+    `${over}, but never ends by itself; nfs is stopped but not deleted`,
     'never ends by itself',
   ])
   const looked = await eventsOf(expired(), async () => bill)

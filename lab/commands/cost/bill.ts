@@ -2,7 +2,7 @@ import { AndamioError } from '../../../engine/errors.ts'
 import { calledAs } from '../../../engine/inventory/called-as.mjs'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
-import type { Bill, BilledDisk, BilledHost } from '../../../engine/provider/provider.ts'
+import { type Bill, type BilledDisk, type BilledHost, hoursOfMonth } from '../../../engine/provider/provider.ts'
 import { counted } from '../../../engine/report/text.ts'
 
 /** Everything in one lab that costs money. */
@@ -82,7 +82,7 @@ export const estimate = (): Step =>
     },
   })
 
-/** Shows the cost of each lab in the account, per hour and so far. */
+/** Shows the cost of each lab in the account, per hour and since its last start. */
 export function cost(): Step {
   return step('Show the cost of labs', async (run, labs) => {
     for (const lab of labs) run.emit({ type: 'notice', level: 'info', text: describeCost(lab), data: { ...lab } })
@@ -134,11 +134,17 @@ function describeCost(billed: BilledLab): string {
   const price =
     usdPerHour === null || usdSoFar === null
       ? `about ${usdPerHourKnown.toFixed(2)} USD an hour excluding ${unpriced.join(' and ')}, whose price is not known`
-      : `about ${usdPerHour.toFixed(2)} USD an hour, ${usdSoFar.toFixed(2)} USD so far`
+      : `about ${usdPerHour.toFixed(2)} USD an hour, ${describeTotal(billed, usdPerHour, usdSoFar)}`
   const disks = leftDisks.map(({ disk, gibibytes }) => `${disk} of ${gibibytes} GiB`).join(' and ')
   const detachedDisksNote = disks === '' ? '' : `, ${disks} not attached to a host,`
   return `${lab} (${id}): ${counted(hosts.length, 'host')}${detachedDisksNote} since ${formatTime(since)} UTC, ${price}, ${describeExpiry(billed)}`
 }
+
+/** A provider does not report earlier runs of a host, so a stopped lab's total would be nearly zero. */
+const describeTotal = (lab: BilledLab, usdPerHour: number, usdSoFar: number): string =>
+  isFullyStopped(lab)
+    ? `${(usdPerHour * hoursOfMonth).toFixed(2)} USD a month`
+    : `${usdSoFar.toFixed(2)} USD since the last start`
 
 /** Describes when the lab ends by itself, if it does. */
 function describeExpiry(lab: BilledLab): string {
@@ -146,7 +152,7 @@ function describeExpiry(lab: BilledLab): string {
   const stoppedNote =
     stopped.length === 0 ? '' : `; ${stopped.join(', ')} ${stopped.length === 1 ? 'is' : 'are'} stopped but not deleted`
   const time = expires === null ? '' : `expires at ${formatTime(expires)} UTC`
-  if (isFullyStopped(lab)) return `${time === '' ? '' : `${time}, and `}never ends by itself${stoppedNote}`
+  if (isFullyStopped(lab)) return `${time === '' ? '' : `${time}, but `}never ends by itself${stoppedNote}`
   if (time === '') return `never ends by itself${stoppedNote}`
   return `${time}, then ends by itself${stoppedNote}`
 }
