@@ -1,9 +1,9 @@
 /** Makes a release of the current commit: `npm run release`. Needs root and `source .ci/install`. Publishes nothing. */
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 import { installRelease } from '../test/support/release.ts'
 import { project } from '../test/support/run-playbook.ts'
 import { writeFixtures } from './fixtures.ts'
@@ -12,11 +12,11 @@ import { checkReadiness, fixturesFolder } from './readiness.ts'
 const command = new Command('npm run release --')
   .description('Write the package, the mirror archive and their checksums to dist/, and the compatibility fixtures.')
   .option('--check', 'only say whether this commit may be released')
-  .option('--fixtures-of <commit>', 'only write the fixtures, for an earlier release')
+  .addOption(new Option('--fixtures-of <commit>', 'only write the fixtures, for an earlier release').conflicts('check'))
   .parse()
 const { check, fixturesOf } = command.opts<{ check?: boolean; fixturesOf?: string }>()
 
-/** Works in a clean copy of the commit, so that no ignored file of this checkout enters the release. */
+/** Works in a clean copy of the commit, so that no ignored file enters the release. The mirror comes from the cache. */
 async function makeRelease(commit: string, version?: string): Promise<void> {
   const scratch = mkdtempSync(join(tmpdir(), 'andamio-release-'))
   const [checkout, fixtures] = [join(scratch, 'andamio'), join(scratch, 'fixtures')]
@@ -27,7 +27,9 @@ async function makeRelease(commit: string, version?: string): Promise<void> {
     if (version) writeArtifacts(checkout, version)
     // Last, because a commit with fixtures counts as released.
     cpSync(fixtures, join(project, fixturesFolder, commit), { recursive: true })
-    console.log(`Commit ${fixturesFolder}/${commit}, with its row in docs/reference/compatibility.md.`)
+    console.log(
+      `Commit ${fixturesFolder}/${commit}, and name it in the release's row of docs/reference/compatibility.md.`,
+    )
   } finally {
     rmSync(scratch, { recursive: true })
   }
@@ -49,11 +51,22 @@ function writeArtifacts(checkout: string, version: string): void {
   console.log(`dist/${version}/SHA256SUMS:\n${sums}`)
 }
 
-if (fixturesOf) await makeRelease(fixturesOf)
+/** A folder of fixtures is named by a commit's hash, and never changes. */
+function resolveUnrecorded(revision: string): string {
+  const args = ['rev-parse', '--quiet', '--verify', '--short=8', `${revision}^{commit}`]
+  const commit = spawnSync('git', args, { cwd: project, encoding: 'utf8' }).stdout.trim()
+  if (!commit) command.error(`${revision} is no commit.`)
+  const recorded = readdirSync(join(project, fixturesFolder)).find(release => commit.startsWith(release))
+  if (recorded) command.error(`${fixturesFolder}/${recorded} exists already.`)
+  return commit
+}
+
+if (fixturesOf) await makeRelease(resolveUnrecorded(fixturesOf))
 else {
   const { version, commit, blockers, earlier } = checkReadiness(project)
   if (blockers.length > 0) command.error([`${commit} cannot be released:`, ...blockers].join('\n- '))
   if (check) console.log(`${commit} may be released as ${version}.`)
   else await makeRelease(commit, version)
-  for (const run of earlier) console.log(`The product has changed since ${run.call} passed on ${run.commit}.`)
+  const outdated = earlier.map(run => `${run.call} (${run.commit})`).join(', ')
+  if (outdated) console.log(`The product has changed since these tests passed: ${outdated}.`)
 }
