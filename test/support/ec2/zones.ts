@@ -160,7 +160,7 @@ export async function growsFromRelease(rig: Rig, commit: string): Promise<void> 
   try {
     await promisify(execFile)('sh', ['-c', 'git -C "$1" archive "$2" | tar -x -C "$3"', 'sh', project, commit, folder])
     await symlink(join(project, 'node_modules'), join(folder, 'node_modules'))
-    const { Rig: ReleasedRig } = await import(join(folder, 'test/support/ec2/rig.ts'))
+    const { Rig: ReleasedRig } = await import(join(folder, 'test/e2e/ec2/rig.ts'))
     for (const network of networks) {
       await rig.reset({ moveSeconds: 10 })
       const released: Rig = new ReleasedRig(rig.moto, rig.proxy, rig.stateFolder)
