@@ -1,10 +1,12 @@
 import assert from 'node:assert'
 import { readdir, readFile, writeFile } from 'node:fs/promises'
-import { delimiter, join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect } from 'vitest'
+import { cacheFolder } from '../../engine/play/folders.ts'
 import type { Event } from '../../engine/report/events.ts'
 import { labLayout } from '../../engine/state/layout.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { recordedName } from '../../providers/multipass/instances.ts'
 import { GuestLab } from '../support/guests/guest-lab.ts'
 import { killHost } from '../support/local-lab.ts'
@@ -20,7 +22,9 @@ import { runOn } from '../support/system-ssh.ts'
  * host with cloud-init for each instance. Boots two hosts; needs root. `npm run e2e -- multipass`.
  */
 const bin = fileURLToPath(new URL('../support/stand-ins/bin', import.meta.url))
-const lab = await GuestLab.make('multipass', {}, { PATH: `${bin}${delimiter}${process.env.PATH}` })
+// andamio caches a record of the first instance's image, so it gets an empty cache. The stand-in needs the mirror.
+const caches = { XDG_CACHE_HOME: useSharedFolder(), STAND_IN_CACHE_HOME: dirname(cacheFolder()) }
+const lab = await GuestLab.make('multipass', {}, { PATH: `${bin}${delimiter}${process.env.PATH}`, ...caches })
 const hosts = ['cp', 'worker1']
 const instances = join(lab.folder, 'instances')
 const nameOf = (host: string) => recordedName(labLayout(lab.stateFolder).host(host)) ?? 'none'
