@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import type { Emit } from '../engine/report/events.ts'
 import { withBuiltImage } from '../kube/images/build.ts'
 import { ImageCache } from '../kube/images/image-cache.ts'
-import { provisionerImage } from '../lab/steps/mirror.ts'
+import { provisionerImage } from '../lab/steps/sources/mirror.ts'
 import { processCpuSeconds } from './cpu-time.ts'
 import { currentCommit, type Sample, saveResults } from './results.ts'
 

@@ -26,7 +26,7 @@ const around = ['scripts', 'test', 'bench', 'release']
 const orders: Readonly<Record<string, string>> = {
   engine: 'shell state pki process archive connection resource resources inventory provider play',
   kube: 'api nodes registry images manifest systems kubeadm control-plane backup upgrade checks faults',
-  lab: 'identity apps inventory steps commands program',
+  lab: 'identity state apps inventory daemons steps commands program',
 }
 /** Files that every layer may import. */
 const base = [
@@ -121,8 +121,8 @@ describe('the source tree', () => {
     )
     expect(wrong('engine/play/play.ts', 'engine/resource/late.ts')).toBeUndefined()
     expect(wrong('kube/api/writer.ts', 'kube/nodes/target.ts')).toBe('api is a lower layer than nodes')
-    expect(wrong('lab/steps/apps.ts', 'lab/commands/logs/logs.ts')).toBe('steps is a lower layer than commands')
-    expect(wrong('lab/steps/apps.ts', 'playbooks/lib/index.mjs')).toBe('lab may not import playbooks')
+    expect(wrong('lab/steps/apps/apps.ts', 'lab/commands/logs/logs.ts')).toBe('steps is a lower layer than commands')
+    expect(wrong('lab/steps/apps/apps.ts', 'playbooks/lib/index.mjs')).toBe('lab may not import playbooks')
     expect(wrong('kube/versions.ts', 'roles/base/role.ts')).toBe('kube may not import roles')
     expect(wrong('roles/base/role.ts', 'systems/raft/system.ts')).toBe('roles may not import systems')
     expect(wrong('engine/play/run.test.ts', 'providers/ec2/lab.ts')).toBe('engine may not import providers')

@@ -1,5 +1,5 @@
 // Decides from the state of the hosts and of etcd which hosts run init, join or leave, or what blocks any change. Pure
-// functions: lab/steps/survey.ts does the reading.
+// functions: lab/steps/cluster/survey.ts does the reading.
 import type { Failure } from '../../engine/report/events.ts'
 import { type Answer, absent, present } from '../../engine/resource/resource.ts'
 import { type EtcdMember, hasQuorum } from './etcd.ts'

@@ -54,7 +54,7 @@ export const commands = {
     ),
   }),
   ...group('Access', {
-    ssh: playbook('open a shell on a host', () => import('../steps/login.ts'), { ignoresApps: true }),
+    ssh: playbook('open a shell on a host', () => import('../steps/access/login.ts'), { ignoresApps: true }),
     'ssh-config': playbook(
       'print an ssh_config or an Ansible inventory for the hosts',
       () => import('../commands/ssh-config/ssh-config.ts'),
@@ -66,7 +66,7 @@ export const commands = {
       shortcut: () => import('../commands/kubectl/shortcut.ts'),
       traits: { ignoresApps: true },
     },
-    kubeconfig: playbook('fetch the kubeconfig, or --merge it into yours', () => import('../steps/login.ts'), {
+    kubeconfig: playbook('fetch the kubeconfig, or --merge it into yours', () => import('../steps/access/login.ts'), {
       ignoresApps: true,
     }),
   }),

@@ -7,7 +7,7 @@ import { defineRole } from '../../engine/play/role.ts'
 import { onOperator, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { operatorFile } from '../../engine/resources/operator-file.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { thisMachine } from '../steps/credentials.ts'
+import { thisMachine } from '../steps/access/credentials.ts'
 import { eventsOf } from '../testing/events-of.ts'
 import { runInProcess } from '../testing/in-process.ts'
 

@@ -22,7 +22,7 @@ import { inventoryValidator, supportWarnings } from '../inventory/lab-validation
 import { builtInNames, loadOwnRoles } from '../inventory/own-roles.ts'
 import { providers } from '../inventory/providers.ts'
 import { decryptVars } from '../inventory/secret-vars.ts'
-import { keepOwnGatewayApi } from '../steps/own-gateway-api.ts'
+import { keepOwnGatewayApi } from '../steps/apps/own-gateway-api.ts'
 import type { About, Traits } from './about.ts'
 import { commandsByName } from './commands.mjs'
 import { upPhases } from './phases.ts'

@@ -8,7 +8,7 @@ import { onOperator, type Resource, unknown } from '../../engine/resource/resour
 import { operatorFile } from '../../engine/resources/operator-file.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { thisMachine } from '../steps/credentials.ts'
+import { thisMachine } from '../steps/access/credentials.ts'
 import { runInProcess } from '../testing/in-process.ts'
 import { differences, readPlan } from './plan.ts'
 import type { Steps } from './steps.ts'

@@ -13,7 +13,7 @@ export { Secret } from '../../engine/shell/secret.ts'
 export { cluster } from '../../kube/api/cluster.ts'
 export { registry } from '../../kube/registry/target.ts'
 export * as roles from '../inventory/roles.ts'
-export { thisMachine } from '../steps/credentials.ts'
+export { thisMachine } from '../steps/access/credentials.ts'
 export * as internal from './internal.ts'
 export * from './legacy.ts'
 

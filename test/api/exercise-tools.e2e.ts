@@ -11,7 +11,7 @@ import { parseAdminConf, serverName } from '../../kube/api/cluster.ts'
 import { KubectlSettings } from '../../kube/kubectl-settings.ts'
 import { claim, ingress, objectOf } from '../../kube/manifest/testing/objects.ts'
 import { rememberConnection, tryShortcut } from '../../lab/commands/kubectl/shortcut.ts'
-import { findUnserved } from '../../lab/steps/unserved.ts'
+import { findUnserved } from '../../lab/steps/apps/unserved.ts'
 import { begin, controlPlane, end, root, runKubernetes, session } from '../support/api/stage.ts'
 import { step } from '../support/step.ts'
 

@@ -6,8 +6,8 @@ import { labOf } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
-import { noClients } from '../../lab/steps/credentials.ts'
-import { kubeconfig } from '../../lab/steps/login.ts'
+import { noClients } from '../../lab/steps/access/credentials.ts'
+import { kubeconfig } from '../../lab/steps/access/login.ts'
 import { startControlPlane } from '../support/real-control-plane.ts'
 
 suiteNeeds('helm')

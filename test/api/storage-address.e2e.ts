@@ -18,7 +18,7 @@ import { claim, claimSpec, deployment, objectOf, podSpec, withMetadata } from '.
 import { volumeKind } from '../../kube/nodes/data.ts'
 import { systemsFact } from '../../kube/systems/system.ts'
 import { findStaleAddress } from '../../lab/commands/status/unfinished.ts'
-import { retire } from '../../lab/steps/retire.ts'
+import { retire } from '../../lab/steps/hosts/retire.ts'
 import { manifests } from '../../roles/manifests/role.ts'
 import probe from '../../systems/probe/system.ts'
 import { Cluster } from '../support/manifests/cluster.ts'

@@ -1,6 +1,6 @@
 import { failureOf } from '../../engine/play/stop.ts'
 import { findBuilder } from '../../kube/images/build.ts'
-import { installBuilder } from '../../lab/steps/image-builder.ts'
+import { installBuilder } from '../../lab/steps/sources/image-builder.ts'
 import { say } from './log.ts'
 
 /** Installs an image builder if this machine has none, as `up` does for local hosts. Needs root. */

@@ -24,9 +24,9 @@ import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { expectPresent, parseFiles } from '../../../kube/nodes/target.ts'
 import { findUsedBuilds, pinBuilds, readBuildLog } from '../../../kube/registry/builds.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
-import { refuseDuringDrill } from '../../steps/drill-record.ts'
-import { tryReadOn } from '../../steps/host-data.ts'
-import { refuseDuringRestore } from '../../steps/restore-marker.ts'
+import { refuseDuringDrill } from '../../state/drill-record.ts'
+import { refuseDuringRestore } from '../../state/restore-marker.ts'
+import { tryReadOn } from '../../steps/storage/host-data.ts'
 import {
   addressOf,
   archiveSectionOf,

@@ -12,7 +12,7 @@ import { isWithin } from '../../../engine/resources/prerequisites.ts'
 import { parseUsage, type Usage, usageScript } from '../../../kube/backup/folders.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import { nfsServer } from '../../../roles/nfs-server/role.ts'
-import { nodeFolders } from '../../steps/host-data.ts'
+import { nodeFolders } from '../../steps/storage/host-data.ts'
 
 export interface Volume {
   readonly host: string

@@ -3,7 +3,7 @@ import { retiredHosts } from '../../../engine/play/hosts.ts'
 import type { Backups } from '../../../engine/play/loss-gate.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
-import { restoreMarker } from '../../steps/restore-marker.ts'
+import { restoreMarker } from '../../state/restore-marker.ts'
 import { backup } from './backup.ts'
 import { newestBackup } from './history.ts'
 

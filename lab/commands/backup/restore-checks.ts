@@ -24,10 +24,10 @@ import { desiredVersion } from '../../../kube/source.ts'
 import { readInstalled } from '../../../kube/upgrade/packages.ts'
 import { findMissingPin } from '../../../kube/upgrade/plan.ts'
 import { minorOf } from '../../../kube/versions.ts'
-import { keepVersionOfBackup } from '../../steps/parts.ts'
-import { restoreMarker } from '../../steps/restore-marker.ts'
-import { keepServiceSubnet } from '../../steps/service-subnet.ts'
-import { refuseForeignEtcd } from '../../steps/survey.ts'
+import { restoreMarker } from '../../state/restore-marker.ts'
+import { keepServiceSubnet } from '../../steps/cluster/service-subnet.ts'
+import { refuseForeignEtcd } from '../../steps/cluster/survey.ts'
+import { keepVersionOfBackup } from '../../steps/sources/parts.ts'
 import {
   archiveSectionOf,
   contains,

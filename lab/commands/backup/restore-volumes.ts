@@ -9,7 +9,7 @@ import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { stringsAt } from '../../../kube/manifest/references.ts'
 import { locateVolume, showLocation, showVolume, volumeKind } from '../../../kube/nodes/data.ts'
 import { localFolder, sharedFolder } from '../../../systems/volumes/system.ts'
-import { isOnHost, listVolumes, tryReadOn } from '../../steps/host-data.ts'
+import { isOnHost, listVolumes, tryReadOn } from '../../steps/storage/host-data.ts'
 import { nfsExportOf, type Volume } from './common.ts'
 
 const isProvisioned = ({ metadata }: PersistentVolume): boolean =>

@@ -20,7 +20,7 @@ import {
 } from '../../../kube/backup/volume-copy.ts'
 import { isDataFolder } from '../../../kube/nodes/data.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
-import { findDataFolders, listVolumes, nodeFolders, tryReadOn } from '../../steps/host-data.ts'
+import { findDataFolders, listVolumes, nodeFolders, tryReadOn } from '../../steps/storage/host-data.ts'
 import { addressOf, archiveSectionOf, nfsExportOf, type Volume } from './common.ts'
 
 /** Finds data folders on hosts that have left the inventory. The next `up` deletes them. */

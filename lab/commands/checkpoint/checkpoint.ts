@@ -18,17 +18,17 @@ import { didYouMean } from '../../../engine/suggest.ts'
 import { pinnedVersion } from '../../../kube/source.ts'
 import { readLabParts, writeLabParts } from '../../../mirror/lab-parts.ts'
 import { isHostRunning } from '../../../providers/local/host-process.ts'
-import { type CopyOptions, findSymbolicLink, measureState } from '../../steps/checkpoint-store/state-copy.ts'
+import { type CopyOptions, findSymbolicLink, measureState } from '../../state/checkpoint-store/state-copy.ts'
 import {
   CheckpointStore,
   type Draft,
   type Manifest,
   requireValidName,
   type SavedHost,
-} from '../../steps/checkpoint-store/store.ts'
-import { checkpointLoss } from '../../steps/checkpoints.ts'
-import { partsOfRun } from '../../steps/parts.ts'
-import { storeProtection } from '../../steps/protect.ts'
+} from '../../state/checkpoint-store/store.ts'
+import { checkpointLoss } from '../../state/checkpoints.ts'
+import { storeProtection } from '../../steps/hosts/protect.ts'
+import { partsOfRun } from '../../steps/sources/parts.ts'
 import { describeAge } from '../backup/history.ts'
 import { findBootBlocker, powerOff, requireStartable, shutDown, start } from './power.ts'
 import { listWorkingParts, requestsPart } from './working-parts.ts'

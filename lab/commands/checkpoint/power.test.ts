@@ -6,7 +6,7 @@ import { awaitWorkingParts } from './working-parts.ts'
 
 const { resume } = vi.hoisted(() => ({ resume: vi.fn() }))
 vi.mock('./working-parts.ts', () => ({ awaitWorkingParts: vi.fn() }))
-vi.mock('../../steps/background-forward.ts', () => ({ resumeForward: () => ({ perform: resume }) }))
+vi.mock('../../daemons/background-forward.ts', () => ({ resumeForward: () => ({ perform: resume }) }))
 vi.mock('../../../engine/play/play-roles.ts', () => ({ playList: async () => undefined }))
 vi.mock('../../inventory/providers.ts', () => ({
   providerFor: async () => ({ create: () => ({ shared: [], hosts: new Map() }) }),

@@ -13,7 +13,7 @@ import { type ClusterReader, listWorkloads } from '../../../kube/api/reader.ts'
 import { countReady, nodeReadiness, podReadiness } from '../../../kube/api/readiness.ts'
 import { type BootInfo, bootScript, findStaleStatus, parseBootInfo } from '../../../kube/nodes/node-reported.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
-import { testAdmissionWebhooks, testNetwork, testSystems } from '../../steps/requests.ts'
+import { testAdmissionWebhooks, testNetwork, testSystems } from '../../steps/cluster/requests.ts'
 import { readExpiries } from '../status/control-plane.ts'
 
 /** The requests that end `up` and `status`. All other parts are objects. */

@@ -6,7 +6,7 @@ import { present } from '../../../engine/resource/resource.ts'
 import { systemsFact } from '../../../kube/systems/system.ts'
 import { viewOf } from '../../../roles/testing/role-fixture.ts'
 import { systems } from '../../inventory/lab-systems.ts'
-import { whatNow } from '../../steps/what-now.ts'
+import { whatNow } from '../../steps/access/what-now.ts'
 import { dashboard } from './dashboard.ts'
 
 test.each(['9', '1441', '1h', '10.5', '-20', ''])('refuses a token for "%s" minutes', minutes => {

@@ -7,9 +7,9 @@ import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { domainOf } from '../../../roles/load-balancer/ingress-vars.ts'
 import { minTokenMinutes, viewer } from '../../../systems/monitoring/viewer.ts'
+import { findWebAccess, forwardCommand, isForwardingAll } from '../../daemons/background-forward.ts'
 import { clientPorts } from '../../inventory/client-ports.ts'
 import { toBrowserUrl } from '../../inventory/web-names.ts'
-import { findWebAccess, forwardCommand, isForwardingAll } from '../../steps/background-forward.ts'
 
 const maxTokenMinutes = 24 * 60
 const httpsPort = 443

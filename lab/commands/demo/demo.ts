@@ -6,7 +6,7 @@ import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step, withPlay } from '../../../engine/play/step.ts'
 import { RunStopped } from '../../../engine/play/stop.ts'
 import { chosenSystems, withCheckContext, withDefaultIds } from '../../inventory/lab-systems.ts'
-import { findPodData } from '../../steps/pod-data.ts'
+import { findPodData } from '../../steps/storage/pod-data.ts'
 
 interface Show {
   /** Waits for Enter before each scene but the first. */

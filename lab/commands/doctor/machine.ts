@@ -20,8 +20,8 @@ import { describeOrigins, findOrigins, withoutDownloads } from '../../../mirror/
 import { describeChoice, findChoice } from '../../../providers/local/hypervisor.ts'
 import { currentValue, maxMapCount, requiredMapCount } from '../../../providers/local/shared-sysctl.ts'
 import { supportWarnings } from '../../inventory/lab-validation.ts'
-import { checkImageBuilder } from '../../steps/image-builder.ts'
-import { describeImport, findArchiveToImport, planMirror, withOptionalSteps } from '../../steps/mirror.ts'
+import { checkImageBuilder } from '../../steps/sources/image-builder.ts'
+import { describeImport, findArchiveToImport, planMirror, withOptionalSteps } from '../../steps/sources/mirror.ts'
 
 const diskToBuild = 10 * 2 ** 30
 

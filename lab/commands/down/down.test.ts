@@ -14,7 +14,7 @@ import { prettyReporter } from '../../../engine/report/pretty.ts'
 import { operator } from '../../../engine/resource/resource.ts'
 import { task } from '../../../engine/resource/task.ts'
 import { useStateHome } from '../../../engine/testing/scratch.ts'
-import { storeProtection } from '../../steps/protect.ts'
+import { storeProtection } from '../../steps/hosts/protect.ts'
 import { backupsOf } from '../backup/loss-prompt.ts'
 import { confirmDown } from './down.ts'
 

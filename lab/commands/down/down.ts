@@ -4,9 +4,9 @@ import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { listCheckpoints } from '../../../engine/state/layout.ts'
-import { checkpointLoss } from '../../steps/checkpoints.ts'
-import { removeExportMarkers } from '../../steps/export-move.ts'
-import { findDiskLosses, findEtcdLosses } from '../../steps/host-data.ts'
+import { checkpointLoss } from '../../state/checkpoints.ts'
+import { removeExportMarkers } from '../../steps/storage/export-move.ts'
+import { findDiskLosses, findEtcdLosses } from '../../steps/storage/host-data.ts'
 
 const keys: HostLoss = { host: sharedTarget, what: 'its keys and certificates on this machine', consent: 'yes' }
 

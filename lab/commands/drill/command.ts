@@ -21,8 +21,8 @@ import {
   readDrillRecord,
   removeDrillRecord,
   writeDrillRecord,
-} from '../../steps/drill-record.ts'
-import { findPodData } from '../../steps/pod-data.ts'
+} from '../../state/drill-record.ts'
+import { findPodData } from '../../steps/storage/pod-data.ts'
 import { type Drill, drills } from './catalog.ts'
 import { requireHealthyLab, startDrill, undoDrill, waitForHealthyLab } from './lifecycle.ts'
 

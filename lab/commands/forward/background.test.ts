@@ -8,7 +8,7 @@ import { startDaemon, stopDaemon } from '../../../engine/process/daemon.ts'
 import { absent } from '../../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
-import { pauseForward, resumeForward } from '../../steps/background-forward.ts'
+import { pauseForward, resumeForward } from '../../daemons/background-forward.ts'
 import { forwardInBackground, stopForward } from './forward.ts'
 
 vi.mock('../../../engine/process/daemon.ts')

@@ -11,8 +11,6 @@ import { didYouMean } from '../../../engine/suggest.ts'
 import { apiPort, cluster, pickControlPlane } from '../../../kube/api/cluster.ts'
 import type { Service } from '../../../kube/api/objects.ts'
 import { domainOf } from '../../../roles/load-balancer/ingress-vars.ts'
-import { type ClientPort, clientPorts, listServices, serviceName, usageHints } from '../../inventory/client-ports.ts'
-import { toBrowserUrl, type WebAccess } from '../../inventory/web-names.ts'
 import {
   describeTaken,
   type Forward,
@@ -25,8 +23,10 @@ import {
   removeBackgroundForward,
   resumeForward,
   startBackgroundForward,
-} from '../../steps/background-forward.ts'
-import { needsForward } from '../../steps/kubeconfig.ts'
+} from '../../daemons/background-forward.ts'
+import { type ClientPort, clientPorts, listServices, serviceName, usageHints } from '../../inventory/client-ports.ts'
+import { toBrowserUrl, type WebAccess } from '../../inventory/web-names.ts'
+import { needsForward } from '../../steps/access/kubeconfig.ts'
 import { createWebProxy } from './web-proxy.ts'
 
 /** An argument of `forward`: `[LOCAL:][HOST:|NAMESPACE/SERVICE:]PORT`. */

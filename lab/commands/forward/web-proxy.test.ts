@@ -10,8 +10,8 @@ import { listen } from '../../../engine/connection/testing/http.ts'
 import { openCa } from '../../../engine/pki/authority.ts'
 import { loopback } from '../../../engine/play/ports.ts'
 import { useSharedFolder } from '../../../engine/testing/scratch.ts'
+import { listenForBrowsers } from '../../daemons/background-forward.ts'
 import { withBrowserUrls } from '../../inventory/web-names.ts'
-import { listenForBrowsers } from '../../steps/background-forward.ts'
 import { createWebProxy } from './web-proxy.ts'
 
 const folder = useSharedFolder()

@@ -19,7 +19,7 @@ import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
 import type { ObjectRef } from '../../../kube/api/objects.ts'
 import { systemsFact } from '../../../kube/systems/system.ts'
-import * as podData from '../../steps/pod-data.ts'
+import * as podData from '../../steps/storage/pod-data.ts'
 import { gradeLab } from './lab.ts'
 import { parseRubric } from './rubric.ts'
 

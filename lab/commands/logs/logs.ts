@@ -8,7 +8,7 @@ import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { objectsOf } from '../../inventory/lab-apps.ts'
 import { chosenSystems } from '../../inventory/lab-systems.ts'
-import { needCluster } from '../../steps/login.ts'
+import { needCluster } from '../../steps/access/login.ts'
 
 export interface LogOptions {
   /** Pod name prefix. */

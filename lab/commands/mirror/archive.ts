@@ -30,14 +30,14 @@ import { selectParts } from '../../../mirror/lab-parts.ts'
 import { everyStep } from '../../../mirror/steps.ts'
 import { allImages } from '../../../roles/images/role.ts'
 import { findPlatform } from '../../inventory/platform.ts'
-import { listKernelsToExport } from '../../steps/hypervisor.ts'
+import { listKernelsToExport } from '../../steps/sources/hypervisor.ts'
 import {
   buildEnvironmentOf,
   mirrorStepsFor,
   optionalStepsOf,
   planMirror,
   provisionerImage,
-} from '../../steps/mirror.ts'
+} from '../../steps/sources/mirror.ts'
 
 /** Builds everything that the inventory's lab would build on this machine, and writes it to one file. */
 export const exportMirror = (file: string): Step =>

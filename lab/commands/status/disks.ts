@@ -8,7 +8,7 @@ import { sh } from '../../../engine/shell/sh.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { readBuildLog } from '../../../kube/registry/builds.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
-import { tryReadOn } from '../../steps/host-data.ts'
+import { tryReadOn } from '../../steps/storage/host-data.ts'
 import type { Cause } from './causes.ts'
 
 /** etcd allocates its log in files of this size. */

@@ -8,7 +8,7 @@ import { ApiRefusal } from '../../../kube/api/errors.ts'
 import { objectOf } from '../../../kube/manifest/testing/objects.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import type { AnySystem } from '../../../kube/systems/system.ts'
-import { awaitRequests } from '../../steps/requests.ts'
+import { awaitRequests } from '../../steps/cluster/requests.ts'
 import { FakeLab } from '../../testing/fake-lab.ts'
 import { status } from './status.ts'
 

@@ -11,7 +11,7 @@ import { nodeReadiness } from '../../../kube/api/readiness.ts'
 import { type AddonName, addons, describeAddonProblem, readAddon } from '../../../kube/kubeadm/addons.ts'
 import { findFirewallProblem, firewallScript } from '../../../kube/nodes/firewall.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
-import { dnsPart, testAdmissionWebhooks, testNetwork, testSystems } from '../../steps/requests.ts'
+import { dnsPart, testAdmissionWebhooks, testNetwork, testSystems } from '../../steps/cluster/requests.ts'
 import { newestBackup } from '../backup/history.ts'
 
 import { apiServerCauses, type Cause, type ClusterObjects, hostCauses, objectCauses } from './causes.ts'

@@ -9,8 +9,8 @@ import { counted } from '../../../engine/report/text.ts'
 import { type AnyObject, type Pod, refOf, showRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { explainTerminatingClaim } from '../../../kube/manifest/terminating-claim.ts'
-import { restoreMarker } from '../../steps/restore-marker.ts'
-import { findAddressChange } from '../../steps/storage-address.ts'
+import { restoreMarker } from '../../state/restore-marker.ts'
+import { findAddressChange } from '../../steps/storage/storage-address.ts'
 import type { Cause } from './causes.ts'
 
 /** `up` refuses the lab until the restore is complete, so this comes before every other cause. */

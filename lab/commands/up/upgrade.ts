@@ -24,8 +24,8 @@ import {
   upgradeOf,
 } from '../../../kube/upgrade/plan.ts'
 import { controlPlanesUpgrade, nodesUpgrade, shouldDrain } from '../../../roles/upgrade/role.ts'
-import { ifSurveyFindsWork } from '../../steps/control-plane.ts'
-import { throwIf } from '../../steps/survey.ts'
+import { ifSurveyFindsWork } from '../../steps/cluster/control-plane.ts'
+import { throwIf } from '../../steps/cluster/survey.ts'
 import { backup } from '../backup/backup.ts'
 
 /** Refuses a downgrade or a skipped minor before any host is changed, and before the mirror serves that version. */

@@ -7,7 +7,7 @@ import { didYouMean } from '../../../engine/suggest.ts'
 import { nodesAndPods } from '../../../kube/checks/nodes.ts'
 import { nfsServer } from '../../../roles/nfs-server/role.ts'
 import { chosenSystems, withCheckContext, withDefaultIds } from '../../inventory/lab-systems.ts'
-import { findPodData } from '../../steps/pod-data.ts'
+import { findPodData } from '../../steps/storage/pod-data.ts'
 import { commandChecks } from './command-checks.ts'
 import { productionReport } from './production/report.ts'
 

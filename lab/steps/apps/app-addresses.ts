@@ -1,0 +1,114 @@
+/** Lists the addresses of an app's Ingress objects and routes, and probes them. */
+import { request } from 'node:http'
+import { isIP } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { connect as connectTls } from 'node:tls'
+import { openWithTimeout } from '../../../engine/connection/failures.ts'
+import { waitForResponse } from '../../../engine/connection/http-response.ts'
+import { notYet, pollUntil } from '../../../engine/process/poll.ts'
+import { kindOf } from '../../../kube/api/kinds.ts'
+import type { AnyObject } from '../../../kube/api/objects.ts'
+import { listAttachments, listUnconditionalPaths } from '../../../kube/manifest/gateway/routes.ts'
+import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
+import { nginxClass } from '../../../systems/ingress/nginx.ts'
+
+export interface Route {
+  readonly scheme: 'http' | 'https'
+  /** Undefined for any host. */
+  readonly host: string | undefined
+  /** A path that an Ingress or a route declares. Without it `/` is tried, where many APIs rightly return 404. */
+  readonly path?: string
+  /** The route has no redirect filter, so a redirect to HTTPS means that no route has matched. */
+  readonly staysOnHttp?: boolean
+}
+
+/**
+ * One route for each host that the lab's controller serves: its shortest path, up to where a pattern begins. `all` has
+ * the objects of the whole lab, because a Gateway may be another app's.
+ */
+export function listRoutes(objects: readonly AnyObject[], all = objects): readonly Route[] {
+  const routes = new Map<string, Route>()
+  for (const object of objects)
+    for (const { host: pattern, paths, ...rule } of listRules(object, all)) {
+      const host = pattern === '*' ? undefined : pattern.replace('*', 'www')
+      const [path] = paths
+        .map(written => written.replace(/(\.[*+]|[^-\w/.~]).*/, '') || '/')
+        .sort((one, other) => one.length - other.length)
+      const key = `${rule.scheme} ${host}`
+      const known = routes.get(key)?.path
+      if (!known || (path && path.length < known.length)) routes.set(key, { ...rule, host, ...(path && { path }) })
+    }
+  return [...routes.values()]
+}
+
+interface Rule extends Pick<Route, 'scheme' | 'staysOnHttp'> {
+  readonly host: string
+  readonly paths: readonly string[]
+}
+
+function listRules(object: AnyObject, all: readonly AnyObject[]): readonly Rule[] {
+  if (kindOf(object) !== 'Ingress')
+    return listAttachments(object, all).map(attachment => ({
+      ...attachment,
+      paths: listUnconditionalPaths(object),
+      staysOnHttp: !stringsAt(object, 'spec.rules.filters.type').includes('RequestRedirect'),
+    }))
+  const [className] = stringsAt(object, 'spec.ingressClassName')
+  if (className !== 'traefik' && className !== nginxClass) return []
+  const scheme = className === nginxClass && valuesAt(object, 'spec.tls').length === 0 ? 'http' : 'https'
+  const rules = valuesAt(object, 'spec.rules')
+  return (rules.length > 0 ? rules : [{}]).map(rule => {
+    const paths = stringsAt(rule, 'http.paths.path')
+    return { scheme, host: stringsAt(rule, 'host')[0] || '*', paths: paths.length > 0 ? paths : ['/'] }
+  })
+}
+
+export interface Outcome {
+  /** `200 OK`, or why there is no response. */
+  readonly text: string
+  readonly isFailure: boolean
+}
+
+const timeoutSeconds = 3
+
+/** Sends a GET. A failure is tried again for `retrySeconds`, because proxies learn of new pods a moment late. */
+export function tryRoute(
+  connect: () => Promise<Duplex>,
+  route: Route,
+  retrySeconds: number,
+  signal?: AbortSignal,
+): Promise<Outcome> {
+  return pollUntil({ limitSeconds: retrySeconds, everySeconds: 0.25, signal }, async () => {
+    const outcome = await get(connect, route)
+    return outcome.isFailure ? notYet(outcome) : outcome
+  })
+}
+
+async function get(
+  connect: () => Promise<Duplex>,
+  { scheme, host = 'localhost', path, staysOnHttp }: Route,
+): Promise<Outcome> {
+  const socket = await openWithTimeout(timeoutSeconds, connect()).catch((error: Error) => error)
+  if (socket instanceof Error) return { text: socket.message, isFailure: true }
+  socket.on('error', () => undefined)
+  // Nothing secret is sent, and the lab's certificate does not cover every app's host.
+  const secure = () => connectTls({ socket, servername: isIP(host) ? '' : host, rejectUnauthorized: false })
+  const sent = request({ path, host, defaultPort: 80, createConnection: scheme === 'https' ? secure : () => socket })
+  const timer = setTimeout(() => sent.emit('error', new Error('timeout')), timeoutSeconds * 1000)
+  // A NodePort may belong to a non-HTTP service, such as a database.
+  const mustServe = path !== undefined
+  try {
+    const { statusCode = 0, statusMessage, headers } = await waitForResponse(sent.end())
+    const isUnmatched = statusCode === 404 || (staysOnHttp === true && headers.location === `https://${host}${path}`)
+    return {
+      text: `${statusCode} ${statusMessage}`.trim(),
+      isFailure: statusCode >= 500 || (isUnmatched && mustServe),
+    }
+  } catch {
+    return { text: 'open, but no HTTP response', isFailure: mustServe }
+  } finally {
+    clearTimeout(timer)
+    sent.destroy()
+    socket.destroy()
+  }
+}

@@ -1,0 +1,192 @@
+import { usageError } from '../../../engine/errors.ts'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { sharedTarget } from '../../../engine/play/hosts.ts'
+import { loopback, toUnprivilegedPort } from '../../../engine/play/ports.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { pickControlPlane } from '../../../kube/api/cluster.ts'
+import { type AnyObject, type KubeObject, refOf, type Service } from '../../../kube/api/objects.ts'
+import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
+import { withBuiltImage } from '../../../kube/images/build.ts'
+import { selectedApp } from '../../../kube/systems/system.ts'
+import { allImages, buildsInLab } from '../../../roles/images/role.ts'
+import { manifestObjects } from '../../../roles/manifests/role.ts'
+import { findWebAccess, forwardCommand, isForwardingAll } from '../../daemons/background-forward.ts'
+import { type ClientPort, clientPorts, listServices, serviceName } from '../../inventory/client-ports.ts'
+import { objectsOf } from '../../inventory/lab-apps.ts'
+import { chosenSystems, systems } from '../../inventory/lab-systems.ts'
+import { toBrowserUrl } from '../../inventory/web-names.ts'
+import { needCluster } from '../access/login.ts'
+import { buildEnvironmentOf } from '../sources/mirror.ts'
+import { listRoutes, type Route, tryRoute } from './app-addresses.ts'
+
+/** For `up --app`, which installs nothing else: throws unless the cluster and the app's required systems exist. */
+export const needPlatform = (): Step =>
+  defineStep({
+    title: 'Look for the systems that the app requires',
+    async perform(run) {
+      const view = run.view(sharedTarget)
+      const app = selectedApp(view)
+      const required = chosenSystems(run, app).flatMap(({ system }) => system.requires ?? [])
+      await needCluster().perform(run)
+      const reader = await clusterOf(run)
+      for (const name of required) {
+        const objects = objectsOf(run, name)
+        const workloads = objects.filter(({ apiVersion }) => apiVersion === 'apps/v1')
+        // A new IngressClass or GatewayClass also needs new arguments for its controller.
+        const needed = [
+          ...workloads.slice(0, 1),
+          ...objects.filter(({ kind }) => /^(Ingress|Gateway)Class$/.test(kind)),
+        ]
+        if ((await Promise.all(needed.map(object => reader.find(refOf(object))))).every(Boolean)) continue
+        throw usageError({
+          code: 'needs-left-out',
+          message: `${app} requires ${name}, which is not installed yet, or only in part`,
+          place: '--app',
+          next: `Run it once without --app: ${commandFor(run.lab, 'up')}`,
+        })
+      }
+    },
+  })
+
+/** Throws unless all hosts are running. Unlike `needPlatform`, it needs no login to pass. */
+export const needRunningHosts = (): Step =>
+  defineStep({
+    title: 'Look for the hosts',
+    async perform(run) {
+      if (run.lab.hosts.some(({ name }) => run.found.get(name)?.is !== 'running')) await needPlatform().perform(run)
+    },
+  })
+
+/**
+ * Builds new images into the cache if this machine builds them. That does not need the lab, so other steps run
+ * meanwhile, as does the lease request for the push.
+ */
+export const buildAhead = (): Step =>
+  defineStep({
+    title: 'Build images',
+    async perform(run) {
+      const view = run.view(sharedTarget)
+      if (run.options.check || run.isPartial || buildsInLab(view)) return
+      const environment = buildEnvironmentOf(run)
+      const missing = allImages(view).filter(image => !environment.cache?.has(image))
+      // Request the lease early. The push requests it again, and reports a refusal.
+      if (missing.length > 0) run.lease?.permit().catch(() => undefined)
+      for (const image of missing) await withBuiltImage(image, async () => undefined, environment)
+    },
+  })
+
+/** Prints the apps' addresses and responses, with the NodePorts that the cluster has assigned. */
+export const appAddresses = (): Step =>
+  defineStep({
+    title: 'Print the addresses of the apps',
+    async perform(run) {
+      if (run.options.check || run.isPartial || !run.lab.apps) return
+      const view = run.view(sharedTarget)
+      // The lab is complete by now: a hint must not fail the run.
+      const live = await listServices(run).catch(() => [])
+      for (const { system, use } of chosenSystems(run, selectedApp(view))) {
+        if (!use.documents || systems.includes(system)) continue
+        const objects = objectsOf(run, system.name)
+        const names = (objects.filter(({ kind }) => kind === 'Service') as KubeObject[] as Service[]).map(serviceName)
+        const services = live.filter(service => names.includes(serviceName(service)))
+        const addresses = [...(await listNodePorts(run, services)), ...(await listIngresses(run, objects))]
+        const exposed = await Promise.all(addresses.map(address => tryAddress(run, system.name, address)))
+        const lines = [
+          `App ${system.name}:`,
+          ...(exposed.length > 0 ? exposed : services.slice(0, 5).flatMap(service => describeForward(run, service))),
+          ...addresses.flatMap(({ command }) => (command ? `without /etc/hosts: ${command}` : [])).slice(0, 1),
+          ...(await describeBrowserUrls(run, objects)),
+          `${commandFor(run.lab, 'logs', system.name)} for its logs`,
+        ]
+        run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true })
+      }
+    },
+  })
+
+async function describeBrowserUrls(run: Run, objects: readonly AnyObject[]): Promise<readonly string[]> {
+  const routes = listRoutes(objects, manifestObjects(run.view(sharedTarget)))
+  const web = routes.length > 0 && (await findWebAccess(run))
+  if (!web) return []
+  const urls = routes.flatMap(({ host = 'localhost', path = '' }) => {
+    if (host === 'localhost') return `http://localhost:${web.port}${path}`
+    // A single label would be taken for a name in the lab's domain.
+    return host.includes('.') ? `${toBrowserUrl(host, web)}${path}` : []
+  })
+  const condition = (await isForwardingAll(run)) ? '' : `, after ${forwardCommand(run)}`
+  return [...new Set(urls)].map(url => `${url} in a browser${condition}`)
+}
+
+interface Address {
+  readonly url: string
+  /** Printed after the URL: its Service, and any setup that a client needs. */
+  readonly remark: string
+  readonly via: ClientPort
+  readonly route: Route
+  /** For a user who may not edit /etc/hosts. */
+  readonly command?: string
+}
+
+/** Returns the address's line, and warns if it fails. */
+async function tryAddress(run: Run, app: string, { url, remark, via, route }: Address): Promise<string> {
+  const hasChanged = [...run.counts.values()].some(({ changed }) => changed > 0)
+  const { text, isFailure } = await tryRoute(
+    () => run.ports.connect(via.target, via.port),
+    route,
+    hasChanged ? 5 : 0,
+    run.signal,
+  )
+  if (isFailure) {
+    const next = `Compare the paths and ports of its Service and its Ingress or route with what the pods serve: ${commandFor(run.lab, 'logs', app)}`
+    run.emit({ type: 'notice', level: 'warning', text: `${app}: GET ${url} failed: ${text}\n${next}` })
+  }
+  return `${url}${remark} (${text})`
+}
+
+const afterForward = (run: Run): string => `, while ${commandFor(run.lab, 'forward')} runs`
+
+async function listNodePorts(run: Run, services: readonly Service[]): Promise<readonly Address[]> {
+  const names = services.map(serviceName)
+  const ports = clientPorts(run, services).filter(({ description }) => names.includes(description))
+  const [first] = ports
+  const isDirect = first !== undefined && (await run.ports.isDirect(first.target, first.port))
+  const [address, condition] = isDirect
+    ? [run.ports.addressOf(pickControlPlane(run)), '']
+    : [loopback, afterForward(run)]
+  return ports.map(via => ({
+    url: `http://${address}:${via.port}`,
+    remark: ` for ${via.description}${condition}`,
+    via,
+    route: { scheme: 'http', host: address },
+  }))
+}
+
+async function listIngresses(run: Run, objects: readonly AnyObject[]): Promise<readonly Address[]> {
+  const addresses: Address[] = []
+  for (const route of listRoutes(objects, manifestObjects(run.view(sharedTarget)))) {
+    const { scheme, host, path = '/' } = route
+    const via = clientPorts(run, []).find(({ port }) => port === (scheme === 'https' ? 443 : 80))
+    if (!via) continue
+    const isDirect = await run.ports.isDirect(via.target, via.port)
+    const [address, port] = isDirect
+      ? [run.ports.addressOf(via.target), '']
+      : [loopback, `:${toUnprivilegedPort(via.port)}`]
+    const url = `${scheme}://${host ?? address}${port}${path === '/' ? '' : path}`
+    const remark = `${isDirect ? '' : afterForward(run)}${host ? `, with \`${address} ${host}\` in /etc/hosts` : ''}`
+    const command = `curl ${scheme === 'https' ? '--insecure ' : ''}--resolve ${host}${port}:${address} ${url}`
+    addresses.push({
+      url,
+      remark,
+      via,
+      ...(host && !isDirect && { command }),
+      route: { ...route, host: host ?? address },
+    })
+  }
+  return addresses
+}
+
+function describeForward(run: Run, service: Service): readonly string[] {
+  const { clusterIP, ports: [first] = [] } = service.spec
+  if (!first || !clusterIP || clusterIP === 'None') return []
+  return [`${commandFor(run.lab, 'forward', `8080:${serviceName(service)}:${first.port}`)} for http://${loopback}:8080`]
+}

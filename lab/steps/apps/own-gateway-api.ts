@@ -1,0 +1,44 @@
+/** Only the cluster shows whether its user has installed Gateway API by hand. The apps are then applied as written. */
+import { unlessAborted } from '../../../engine/connection/failures.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { hasForeignCrds } from '../../../kube/manifest/gateway/status.ts'
+import { type AnySystem, systemsFact } from '../../../kube/systems/system.ts'
+import { manifests } from '../../../roles/manifests/role.ts'
+
+const timeoutMs = 10_000
+
+/** Adds the check as the first step, and again before manifests are applied, because the lab may have been stopped. */
+export function keepOwnGatewayApi(
+  steps: readonly Step[],
+  isReadOnly: boolean,
+  readAsWritten: () => Promise<readonly AnySystem[]>,
+): readonly Step[] {
+  let isKept = false
+  const check = defineStep({
+    title: 'Look for a Gateway API that was installed by hand',
+    async perform(run) {
+      if (isKept) return
+      const lookup = unlessAborted(AbortSignal.timeout(timeoutMs), isInstalledByHand(run), () => undefined)
+      // Later steps report a cluster that does not answer, and refuse CRDs that are not ours.
+      if (!(await lookup.catch(() => false))) return
+      isKept = true
+      run.setFact(systemsFact, await readAsWritten())
+      const text =
+        'The cluster has its own Gateway API CRDs, so Gateways stay as written, ' +
+        "and the lab's Traefik does not serve them."
+      if (!isReadOnly) run.emit({ type: 'notice', level: 'info', text, closing: true })
+    },
+  })
+  const manifestsIndex = steps.findIndex(({ roles }) => roles.some(({ name }) => name === manifests.name))
+  if (manifestsIndex >= 0) return [check, ...steps.toSpliced(manifestsIndex, 0, check)]
+  return isReadOnly && steps.some(step => !step.offline && !step.anyLab) ? [check, ...steps] : steps
+}
+
+/** Opens a separate API session, because the run may later replace the control plane. */
+async function isInstalledByHand(run: Run): Promise<boolean> {
+  if (!run.hostsIn(controlPlaneGroup).some(host => run.found.get(host)?.is === 'running')) return false
+  const session = await cluster.open(run.reach())
+  return session.is === 'present' && hasForeignCrds(session.state.reader).finally(() => session.state.close())
+}

@@ -1,0 +1,89 @@
+// A lab with `manualCluster: true`: `up` prepares the hosts, and the cluster on them is the user's work.
+import { AndamioError } from '../../../engine/errors.ts'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { askToSpend, offerSetup } from '../../../engine/play/confirm.ts'
+import { hosts, removeRetired, retiredHosts } from '../../../engine/play/hosts.ts'
+import { play } from '../../../engine/play/play.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { adviseUp } from '../../../engine/play/run-parts.ts'
+import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { controlPlaneGroup, pickControlPlane } from '../../../kube/api/cluster.ts'
+import { base } from '../../../roles/base/role.ts'
+import { containerd } from '../../../roles/containerd/role.ts'
+import { kubernetes } from '../../../roles/kubernetes/role.ts'
+import { nodeImages } from '../../../roles/node-images/role.ts'
+import { nodeTools } from '../../../roles/node-tools/role.ts'
+import { serviceNetwork } from '../../../roles/service-network/role.ts'
+import { resumeForward } from '../../daemons/background-forward.ts'
+import type { OwnRoles } from '../../inventory/own-roles.ts'
+import { needNoRestore } from '../../state/restore-marker.ts'
+import { storeProtection } from '../hosts/protect.ts'
+import { confirmRetirement } from '../hosts/retire.ts'
+import { installTools } from '../hosts/tools.ts'
+import { mirror } from '../sources/mirror.ts'
+import { supply } from '../sources/supply.ts'
+import { needUpstream } from '../sources/upstream.ts'
+import { adviseServiceSubnet } from './service-subnet.ts'
+
+/** None of these steps needs the API, which may be down on purpose. */
+export const prepareForKubeadm = (ownRoles: OwnRoles): readonly Step[] => [
+  storeProtection(),
+  needNoRestore(),
+  askToRemoveHosts(),
+  askToSpend(),
+  offerSetup(),
+  needUpstream(),
+  mirror(),
+  hosts(),
+  play('Prepare every host', { on: 'all', roles: [base] }),
+  adviseServiceSubnet(),
+  supply(),
+  ...ownRoles.plays('Apply your roles before the cluster', 'before-cluster'),
+  play('Prepare the cluster nodes', {
+    on: 'cluster',
+    roles: [containerd, kubernetes, serviceNetwork, nodeImages, nodeTools],
+  }),
+  ...ownRoles.plays('Apply your roles', 'after-cluster'),
+  installTools(),
+  removeUnlistedHosts(),
+  resumeForward(),
+]
+
+const askToRemoveHosts = (): Step =>
+  defineStep({
+    title: 'Ask before what has left the inventory is removed',
+    async perform(run: Run): Promise<void> {
+      const leaving = retiredHosts(run)
+      if (run.isPartial || leaving.length === 0) return
+      const controlPlanes = run.reach().hostsOf(controlPlaneGroup)
+      if (controlPlanes.every(host => run.found.get(host)?.is === 'absent'))
+        throw new AndamioError({
+          code: 'control-plane-left',
+          message: `No host of the group control-plane exists, so your cluster may be on ${leaving.join(' or ')}`,
+          cause: 'Removing that host would delete etcd.',
+          next: `List it in the inventory again. To start without it: ${commandFor(run.lab, 'down')}`,
+        })
+      await confirmRetirement(run, leaving)
+    },
+  })
+
+function removeUnlistedHosts(): Step {
+  const title = 'Remove hosts that have left the inventory'
+  return defineStep({
+    title,
+    plays: [title],
+    async perform(run: Run): Promise<void> {
+      if (!run.isPartial && retiredHosts(run).length > 0) await removeRetired(run, title)
+    },
+  })
+}
+
+/** Whether `up` has prepared all hosts of a manual cluster, so the rest is the user's job. */
+export const isReadyForManualSetup = ({ lab, found, heldBy }: Run): boolean =>
+  lab.manualCluster === true && !heldBy && lab.hosts.every(({ name }) => found.get(name)?.is === 'running')
+
+/** The next step if the cluster is missing or does not work. `action` is passed to `adviseUp`. */
+export const adviseOnCluster = (run: Run, action: string): string =>
+  isReadyForManualSetup(run)
+    ? `This lab leaves kubeadm and the cluster to you: ${commandFor(run.lab, 'ssh', pickControlPlane(run))}`
+    : adviseUp(run, action)

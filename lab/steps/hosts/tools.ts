@@ -1,0 +1,105 @@
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { cacheFolder } from '../../../engine/play/folders.ts'
+import { play } from '../../../engine/play/play.ts'
+import { defineRole, type RoleView } from '../../../engine/play/role.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { formatNameRanges } from '../../../engine/report/text.ts'
+import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
+import { buildMirror } from '../../../mirror/build-mirror.ts'
+import { crictlProgram } from '../../../mirror/go-modules.ts'
+import { partFolder } from '../../../mirror/lab-parts.ts'
+import { base } from '../../../roles/base/role.ts'
+import {
+  crictl,
+  editors,
+  etcdTools,
+  kubeconfigs,
+  nodeSettings,
+  skippedFile,
+  type Tool,
+  toolsInstalled,
+} from '../../../roles/node-tools/tools.ts'
+import { partsOfRun } from '../sources/parts.ts'
+
+const title = 'Install tools'
+const notInMirror = 'the mirror does not have it'
+
+interface Skipped {
+  readonly host: string
+  readonly tool: string
+  readonly why: string
+}
+
+/** Comes after the inventory's own roles, so that their programs and dotfiles win. */
+export const installTools = (): Step =>
+  defineStep({
+    title,
+    plays: [title],
+    async perform(run: Run): Promise<void> {
+      if (run.hostsIn('all').every(host => chooseTools(run, run.view(host)).length === 0)) return
+      const skipped: Skipped[] = []
+      // The last part of the role `base`: a new name could be that of a user's role.
+      const role = defineRole({
+        name: base.name,
+        summary: 'Installs tools for work by hand.',
+        resources(_, view) {
+          const tools = chooseTools(run, view)
+          return [
+            tools.length > 0 && toolsInstalled(tools, (tool, why) => skipped.push({ host: view.host, tool, why })),
+          ]
+        },
+      })
+      await play(title, { on: 'all', roles: [role] }).perform(run)
+      if (skipped.length > 0)
+        run.emit({ type: 'notice', level: 'info', text: describeSkipped(run, skipped), closing: true })
+    },
+  })
+
+export function chooseTools(run: Run, view: RoleView): readonly Tool[] {
+  const { provider, source, manualCluster } = run.lab
+  const { tools: mode } = view.varsOf(base)
+  if (mode === 'never' || (mode === 'auto' && provider === 'static')) return []
+  const isEtcd = externalEtcdHostsOf(view.lab).includes(view.host)
+  if (!isEtcd && !view.groups.includes('cluster')) return [editors]
+  // The role node-tools has installed the programs, and the kubeconfig is part of the exercise.
+  if (manualCluster) return [editors, nodeSettings]
+  const isControlPlane = view.groups.includes(controlPlaneGroup)
+  const found = run.found.get(view.host)
+  const accounts = new Set(['root', ...(found?.is === 'running' ? [found.endpoint.user] : [])])
+  return [
+    editors,
+    nodeSettings,
+    source === 'mirror' ? crictl(() => provideCrictl(run)) : crictl(),
+    ...(isControlPlane || isEtcd ? [etcdTools] : []),
+    ...(isControlPlane ? [kubeconfigs([...accounts])] : []),
+  ]
+}
+
+/** All nodes wait for one build. */
+const crictlBuilds = new WeakMap<Run, Promise<unknown>>()
+
+/** A first `up` builds crictl together with the packages. If they were there before, only `--update` builds it. */
+async function provideCrictl(run: Run): Promise<string> {
+  const path = join(await partFolder(cacheFolder(), run.stateFolder, crictlProgram), 'crictl')
+  if (!existsSync(path) && partsOfRun(run).isUpdate) {
+    const options = { cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal }
+    if (!crictlBuilds.has(run)) crictlBuilds.set(run, buildMirror(options, [crictlProgram]))
+    await crictlBuilds.get(run)
+  }
+  if (existsSync(path)) return path
+  throw new Error(notInMirror)
+}
+
+export function describeSkipped({ lab }: Run, skipped: readonly Skipped[]): string {
+  const lines = [...new Map(skipped.map(({ tool, why }) => [tool, why]))].map(([tool, why]) => {
+    const hosts = skipped.filter(one => one.tool === tool).map(({ host }) => host)
+    return `Not installed on ${formatNameRanges(hosts.sort())}: ${tool} (${why})`
+  })
+  const up = commandFor(lab, 'up', ...(skipped.some(({ why }) => why === notInMirror) ? ['--update'] : []))
+  const retry = `${commandFor(lab, 'exec', 'all')} -- rm -f ${skippedFile} && ${up}`
+  return [...lines, `The lab works without these tools. To try again: ${retry}`].join('\n')
+}

@@ -1,0 +1,77 @@
+// The known defects of earlier parts, which `up --update` removes.
+
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { cacheFolder } from '../../../engine/play/folders.ts'
+import { sharedTarget } from '../../../engine/play/hosts.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { systemsOf } from '../../../kube/systems/system.ts'
+import { unrecordedTraefik } from '../../../mirror/earlier-parts.ts'
+import { hasTlbShootdown, kernel } from '../../../mirror/kernel.ts'
+import { findPart } from '../../../mirror/lab-links.ts'
+import type { LabParts } from '../../../mirror/lab-parts.ts'
+import { buildsInLab } from '../../../roles/images/role.ts'
+import { mirrorStepsFor } from './mirror.ts'
+import { partsOfRun } from './parts.ts'
+
+/** Returns a sentence if the defect affects the lab. */
+type Defect = (parts: LabParts, run: Run) => string | false
+
+const hasSystem = (run: Run, name: string): boolean =>
+  systemsOf(run.view(sharedTarget)).some(({ system }) => system.name === name)
+
+const defects: readonly Defect[] = [
+  ({ parts, release }, run) => {
+    const hosts = run.lab.hosts.filter(({ size }) => Number(size.cpus) > 1).map(({ name }) => name)
+    if (run.lab.provider !== 'local' || hosts.length === 0) return false
+    const folder = parts.kernel && findPart(cacheFolder(), run.stateFolder, parts.kernel)
+    // An unrecorded kernel that has left the cache counts as the old one.
+    const isFixed = folder ? hasTlbShootdown(folder) : release !== undefined
+    if (isFixed || !mirrorStepsFor(run).includes(kernel)) return false
+    return `The kernel of ${hosts.join(', ')} can lose writes to memory-mapped files, such as those of a database.`
+  },
+  // 0.6.0 gave the corrected image the same tags.
+  ({ images }, run) =>
+    Object.values(images).some(({ tag }) => ['85177da6b7b08ca1', '73280b9229f554da'].includes(tag)) &&
+    hasSystem(run, 'probe') &&
+    "If its image was built before 0.6.0, the probe lets its clients fill the storage host's disk.",
+  ({ source, versions }, { lab }) =>
+    source === 'mirror' &&
+    versions.flannel === '0.28.4' &&
+    !lab.manualCluster &&
+    'Flannel 0.28.4 panics and restarts if its network interface is deleted.',
+  ({ officialImages }, run) =>
+    officialImages.ingress === unrecordedTraefik &&
+    hasSystem(run, 'ingress') &&
+    buildsInLab(run.view(sharedTarget)) &&
+    'Traefik 3.7.1 has known vulnerabilities, and can serve an Ingress without its authentication.',
+]
+
+export const remindOfDefects = (): Step =>
+  defineStep({
+    title: "Name the known defects of the lab's parts",
+    async perform(run: Run): Promise<void> {
+      const { stored, chosen } = partsOfRun(run)
+      const parts = chosen ?? stored
+      if (!parts) return
+      const source = parts.source === 'upstream' && run.lab.source === 'mirror' ? ['--source', 'upstream'] : []
+      const advice = `To update the lab: ${commandFor(run.lab, 'up', ...source, '--update')}`
+      const earlier = Object.entries(chosen?.images ?? {})
+        .filter(([, { tag, sources }]) => tag !== sources)
+        .map(([id]) => id.split(' ')[0])
+      const found = defects.flatMap(describe => describe(parts, run) || [])
+      const kept =
+        earlier.length > 0 ? [`These images are not built from the current sources: ${earlier.join(', ')}.`] : []
+      if (found.length > 0)
+        run.remind(
+          [
+            'The lab has parts of an earlier release, with known defects:',
+            ...found.map(text => `- ${text}`),
+            ...kept,
+            advice,
+            'With --check, that command lists what it builds and restarts.',
+          ].join('\n'),
+        )
+      else if (kept.length > 0) run.emit({ type: 'notice', level: 'info', text: [...kept, advice].join(' ') })
+    },
+  })

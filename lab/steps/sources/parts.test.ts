@@ -1,0 +1,326 @@
+// The parts are folders under their real keys. Nothing can be compiled: the user is not root, and lacks RootlessKit.
+
+import { execFileSync } from 'node:child_process'
+import { cpSync, existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
+import { hashOfFile } from '../../../engine/archive/hash-of-file.ts'
+import type { LabHosts } from '../../../engine/inventory/lab.ts'
+import { cacheFolder, stateFolder } from '../../../engine/play/folders.ts'
+import type { Options } from '../../../engine/play/options.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { labOf, strictProvider } from '../../../engine/play/testing/lab.ts'
+import { performSteps } from '../../../engine/play/testing/runs.ts'
+import type { Found } from '../../../engine/provider/provider.ts'
+import { write, writeProgram } from '../../../engine/testing/files.ts'
+import { suiteNeeds } from '../../../engine/testing/needs.ts'
+import { useEmptyFolder, useStateHome } from '../../../engine/testing/scratch.ts'
+import { imageContext } from '../../../kube/images/context.ts'
+import { currentVersions } from '../../../kube/lab-versions.ts'
+import { packageOf } from '../../../kube/source.ts'
+import { systemsFact } from '../../../kube/systems/system.ts'
+import { writeArchive } from '../../../mirror/archive/export.ts'
+import { unrecordedSets } from '../../../mirror/earlier-parts.ts'
+import { flannelProgram } from '../../../mirror/go-modules.ts'
+import { listKeptParts } from '../../../mirror/lab-links.ts'
+import { partsFile, readLabParts } from '../../../mirror/lab-parts.ts'
+import { findStaleParts } from '../../../mirror/prune.ts'
+import { existingPart } from '../../../mirror/step.ts'
+import { folderOf, pathOfPart } from '../../../mirror/step-key.ts'
+import { mirrorSteps, stepsOfAllVersions } from '../../../mirror/steps.ts'
+import { buildOptions } from '../../../mirror/testing/fixtures.ts'
+import { imageOf } from '../../../roles/images/role.ts'
+import { systems } from '../../inventory/lab-systems.ts'
+import { remindOfDefects } from './defects.ts'
+import { mirror, planMirror } from './mirror.ts'
+import { keepVersionOfBackup, recordParts, recordUpgrade, withLabParts } from './parts.ts'
+import { requestUpdate } from './update.ts'
+
+suiteNeeds('linux')
+useStateHome()
+const folder = useEmptyFolder()
+
+const [released] = unrecordedSets
+const releasedSteps = mirrorSteps.map(({ name }) => existingPart(name, released.parts[name] ?? ''))
+const oldKernel = 'kernel/a3894177224d539e'
+const fixedKernel = 'TLB shootdown timed out'
+
+const labWith = ({ cpus = 2, version = '' } = {}): LabHosts => ({
+  ...labOf(['cp'], { 'control-plane': ['cp'], registry: ['cp'] }),
+  provider: 'local',
+  source: 'mirror',
+  settings: { hypervisor: 'uml' },
+  hosts: [{ name: 'cp', groups: ['all', 'cluster'], size: { cpus }, vars: { kubernetes: { version } } }],
+})
+const state = () => stateFolder(labWith().name)
+const record = () => readLabParts(state())
+
+beforeEach(() => {
+  vi.stubEnv('XDG_CACHE_HOME', join(folder, 'cache'))
+  writeProgram(folder, 'rootlesskit', 'exit 1')
+  vi.stubEnv('PATH', `${folder}:${process.env.PATH}`)
+  vi.spyOn(process as Required<NodeJS.Process>, 'getuid').mockReturnValue(1000)
+})
+
+function writeReleasedCache(kernel = 'of 0.5.0', cache = cacheFolder()): void {
+  for (const { part = '' } of releasedSteps) mkdirSync(pathOfPart(cache, part), { recursive: true })
+  write(join(pathOfPart(cache, oldKernel), 'linux'), kernel)
+}
+
+function writeReleasedLab(kernel?: string): void {
+  writeReleasedCache(kernel)
+  for (const file of ['network.json', 'registry.json', 'mirror/registry.json']) write(join(state(), file), '{}')
+}
+
+const stepOf = (perform: (run: Run) => unknown): Step =>
+  defineStep({ title: 'Test', perform: async run => void (await perform(run)) })
+const update = requestUpdate({ values: {} } as Options)
+const fail = stepOf(() => Promise.reject(new Error('the disk is full')))
+/** Puts what the run would compile into the cache. */
+const compile = stepOf(async run => {
+  for (const step of (await planMirror(run)).missing)
+    write(join(await folderOf(cacheFolder(), step), 'linux'), fixedKernel)
+})
+
+interface Scene {
+  readonly lab?: LabHosts
+  readonly host?: Found
+  readonly check?: boolean
+  readonly yes?: boolean
+  readonly known?: Readonly<Record<string, unknown>>
+  readonly before?: readonly Step[]
+  readonly after?: readonly Step[]
+}
+
+async function up(scene: Scene = {}) {
+  const { lab = labWith(), host = { is: 'stopped' }, check = false, yes = true, known = {} } = scene
+  const { before = [], after = [] } = scene
+  const seen: { kubelet?: unknown; probe?: string } = {}
+  const look = stepOf(run => {
+    seen.kubelet = packageOf(run.view('cp'), 'kubernetes', 'kubelet').version
+    seen.probe = imageOf(run, 'probe').replace(/.*:/, '')
+  })
+  const { exit, events } = await performSteps(withLabParts([...before, mirror(), look, ...after, remindOfDefects()]), {
+    lab,
+    provider: async () => ({ ...strictProvider({ cp: host }), stop: () => new Map() }),
+    options: { check, yes },
+    known,
+  })
+  const changes = events.flatMap(event => (event.type === 'resource.end' ? event.changes : []))
+  const text = events.flatMap(event => (event.type === 'notice' ? event.text : [])).join('\n')
+  const failure = events.flatMap(event => (event.type === 'run.end' && event.failure) || [])[0]
+  return { exit, text, failure, changed: changes.map(({ attribute }) => attribute), ...seen }
+}
+const isNew = { host: { is: 'absent' } } as const
+const noAdvice = expect.not.stringContaining('--update')
+const currentProbe = imageContext('probe', 'linux/amd64').tag
+
+describe('a lab of a release that recorded no parts', () => {
+  test('builds nothing, keeps its versions, and names its defects, also after the cache was deleted', async () => {
+    writeReleasedLab()
+    const text = expect.stringMatching(/kernel of cp can lose writes.*Flannel 0.28.4.*up\S* --update/s)
+    const expected = { exit: 0, kubelet: '1.36.3-*', probe: '85177da6b7b08ca1', text }
+    expect(await up({ check: true })).toMatchObject(expected)
+    expect(record()).toBeUndefined()
+    expect(await up()).toMatchObject({ ...expected, changed: [] })
+    rmSync(cacheFolder(), { recursive: true })
+    expect(await up()).toMatchObject(expected)
+    expect(existsSync(pathOfPart(cacheFolder(), oldKernel))).toBe(true)
+  })
+
+  test('is not warned of the kernel if its hosts have one CPU', async () => {
+    writeReleasedLab()
+    expect((await up({ lab: labWith({ cpus: 1 }) })).text).not.toContain('kernel')
+  })
+
+  test.each([
+    ['of 0.5.0', true],
+    [fixedKernel, false],
+  ])('an update replaces the kernel "%s" and restarts the host: %s', async (kernel, isReplaced) => {
+    writeReleasedLab(kernel)
+    expect((await up()).text.includes('kernel')).toBe(isReplaced)
+    const { changed, text } = await up({ before: [update], check: true, host: { is: 'running' } as Found })
+    expect([changed.includes('kernel'), text.includes('restarts cp')]).toEqual([isReplaced, isReplaced])
+    expect(changed).not.toContain('go-kubernetes')
+  })
+
+  test('stays on its parts until an update has succeeded, and then keeps only its Kubernetes', async () => {
+    writeReleasedLab()
+    for (const scene of [{ before: [update] }, { before: [update, compile], after: [fail] }]) {
+      expect((await up(scene)).exit).not.toBe(0)
+      expect(await up()).toMatchObject({ exit: 0, changed: [], probe: '85177da6b7b08ca1' })
+      expect([record()?.parts.kernel, listKeptParts(state()).includes(oldKernel)]).toEqual([oldKernel, true])
+    }
+    expect((await up({ before: [update] })).exit).toBe(0)
+    expect(await up()).toMatchObject({ changed: [], text: noAdvice, probe: currentProbe })
+    expect(record()?.versions).toEqual({ ...currentVersions, kubernetes: '1.36.3' })
+    expect(listKeptParts(state())).not.toContain(oldKernel)
+  })
+
+  test('starts on its parts after a killed update, even without the cache', async () => {
+    writeReleasedLab()
+    // A kill leaves the state folder as it is at that moment, and runs no cleanup.
+    const atKill = join(folder, 'at-kill')
+    await up({ before: [update, compile], after: [stepOf(() => cpSync(state(), atKill, { recursive: true }))] })
+    for (const path of [state(), cacheFolder()]) rmSync(path, { recursive: true })
+    cpSync(atKill, state(), { recursive: true })
+    write(`${partsFile(state())}.new`, '{ "release": ')
+    write(join(state(), 'kept/removed/linux'), 'half deleted')
+    expect(await up()).toMatchObject({ exit: 0, kubelet: '1.36.3-*', probe: '85177da6b7b08ca1' })
+    expect([record()?.parts.kernel, existsSync(pathOfPart(cacheFolder(), oldKernel))]).toEqual([oldKernel, true])
+    expect(await up({ before: [update, compile] })).toMatchObject({ exit: 0, probe: currentProbe })
+  })
+
+  test('starts on its parts while the disk that stopped its update is still full', async () => {
+    writeReleasedLab()
+    await up()
+    symlinkSync('/dev/full', `${partsFile(state())}.new`)
+    expect(await up({ before: [update, compile] })).toMatchObject({
+      failure: { code: 'disk-full' },
+      text: expect.stringContaining('not complete'),
+    })
+    expect(await up()).toMatchObject({ exit: 0, changed: [], probe: '85177da6b7b08ca1' })
+    expect([record()?.parts.kernel, listKeptParts(state()).includes(oldKernel)]).toEqual([oldKernel, true])
+  })
+
+  describe('with the file manager', () => {
+    /** Writes a lab with an earlier image of the server, and returns its update. */
+    async function prepareUpdate(variant: string, protect = false): Promise<Scene> {
+      const groups = { 'control-plane': ['cp'], registry: ['cp'], storage: ['cp'], workers: ['cp'], cluster: ['cp'] }
+      const vars = { 'file-manager': { variant } }
+      const base = { ...labWith(), groups: labOf(['cp'], groups).groups, vars, protect }
+      const lab = { ...base, hosts: base.hosts.map(host => ({ ...host, vars })) }
+      const scene = { lab, known: { [systemsFact]: systems } }
+      writeReleasedLab()
+      await up({ ...scene, before: [compile] })
+      const images = { 'file-manager-server linux/amd64': { tag: 'earlier' } }
+      write(partsFile(state()), JSON.stringify({ ...record(), images }))
+      return { ...scene, before: [update, compile] }
+    }
+    const files = /the volume "files" of Deployment \S+\/server-deployment/
+
+    test.each([
+      ['cannot-ask', { yes: false }, false],
+      ['lab-protected', { yes: true }, true],
+    ])('an update that deletes its files stops before the first change: %s', async (code, options, protect) => {
+      const scene = await prepareUpdate('basic', protect)
+      const earlier = record()
+      expect(await up({ ...scene, ...options })).toMatchObject({
+        failure: { code, cause: expect.stringMatching(files) },
+        changed: [],
+        text: expect.not.stringContaining('not complete'),
+      })
+      expect(record()).toEqual(earlier)
+    })
+
+    test.each([
+      ['basic', true],
+      ['advanced2', false],
+    ])('check mode lists a loss for %s: %s', async (variant, isLost) => {
+      const { text } = await up({ ...(await prepareUpdate(variant)), check: true })
+      expect([text.includes('file-manager-server'), files.test(text)]).toEqual([true, isLost])
+    })
+  })
+
+  test('keeps a kernel that its hosts have booted, and lends it to a restored lab', async () => {
+    writeReleasedLab()
+    const boot = stepOf(run => recordParts(run, { hasBooted: true }))
+    expect((await up({ before: [update, compile], after: [boot, fail] })).text).toContain('not complete')
+    const onlyFlannel = /defects:\n- Flannel/
+    expect((await up()).text).toMatch(onlyFlannel)
+    rmSync(await folderOf(cacheFolder(), flannelProgram), { recursive: true })
+    expect((await up({ ...isNew, before: [stepOf(run => keepVersionOfBackup(run, '1.36.3'))] })).text).toMatch(
+      onlyFlannel,
+    )
+  })
+
+  test('is affected neither by a new lab nor by pruning', async () => {
+    writeReleasedLab()
+    const other = await up({ ...isNew, lab: { ...labWith(), name: 'other' }, before: [compile] })
+    expect(other).toMatchObject({ kubelet: `${currentVersions.kubernetes}-*`, probe: currentProbe, text: noAdvice })
+    const listUnused = async (...labs: string[]) =>
+      (await findStaleParts(cacheFolder(), stepsOfAllVersions, labs)).flatMap(({ name, usedBy }) =>
+        usedBy ? [] : name,
+      )
+    expect(await listUnused(stateFolder('other'))).toContain(oldKernel)
+    expect(await listUnused(state())).toEqual([])
+    await up()
+    expect([record()?.parts.kernel, await listUnused(state())]).toEqual([oldKernel, []])
+  })
+})
+
+test('an edit of an image is built, but the changed sources of a new release wait for an update', async () => {
+  writeReleasedLab()
+  await up()
+  const images = { 'probe linux/amd64': { tag: 'earlier', sources: 'before the change' } }
+  write(partsFile(state()), JSON.stringify({ ...record(), images }))
+  expect((await up()).probe).toBe(currentProbe)
+  write(partsFile(state()), JSON.stringify({ ...record(), images, release: '0.0.1' }))
+  expect(await up()).toMatchObject({ probe: 'earlier', text: expect.stringContaining('current sources: probe') })
+})
+
+test('a pinned version stays without its pin only if the upgrade has succeeded, and brings no new kernel', async () => {
+  writeReleasedLab()
+  const upgrade = { lab: labWith({ version: '1.37.3' }), before: [compile] }
+  await up({ ...upgrade, after: [fail] })
+  expect((await up()).kubelet).toBe('1.36.3-*')
+  await up(upgrade)
+  expect(await up()).toMatchObject({ kubelet: '1.37.3-*', changed: [] })
+  expect(record()?.parts.kernel).toBe(oldKernel)
+})
+
+test('a version that all nodes have stays, even if an app fails afterwards', async () => {
+  writeReleasedLab()
+  const upgrade = { lab: labWith({ version: '1.37.3' }), before: [compile], after: [recordUpgrade(), fail] }
+  await up({ ...upgrade, check: true })
+  expect(record()).toBeUndefined()
+  expect((await up(upgrade)).exit).not.toBe(0)
+  expect(await up()).toMatchObject({ exit: 0, kubelet: '1.37.3-*', changed: [], probe: '85177da6b7b08ca1' })
+  expect(record()?.parts.kernel).toBe(oldKernel)
+})
+
+test('a damaged record is reported, and does not stop a command that builds nothing', async () => {
+  write(partsFile(state()), '{')
+  const perform = (buildsLab: boolean) => performSteps(withLabParts([]), { options: { traits: { buildsLab } } })
+  expect((await perform(true)).events.at(-1)).toMatchObject({ failure: { code: 'parts-damaged' } })
+  expect((await perform(false)).exit).toBe(0)
+})
+
+describe('a new lab', () => {
+  test("gets its backup's version", async () => {
+    await up({ ...isNew, before: [stepOf(run => keepVersionOfBackup(run, '1.37.3')), compile] })
+    expect(await up()).toMatchObject({ kubelet: '1.37.3-*', changed: [] })
+  })
+
+  test("has its backup's version on record before its hosts exist, also if it needs no part", async () => {
+    const lab: LabHosts = { ...labWith(), provider: 'ec2', source: 'upstream' }
+    await up({ ...isNew, lab, before: [stepOf(run => keepVersionOfBackup(run, '1.37.3'))], after: [fail] })
+    expect(record()?.versions.kubernetes).toBe('1.37.3')
+  })
+
+  test("falls back on an earlier release's cache if it cannot build", async () => {
+    writeReleasedCache()
+    expect((await up({ ...isNew, check: true })).changed).toContain('kernel')
+    expect(await up(isNew)).toMatchObject({ exit: 0, kubelet: '1.36.3-*', text: expect.stringContaining('not built') })
+  })
+
+  test.each([
+    ['no versions, as up to 0.6.0', undefined, '0.6.0', '1.36.3-*'],
+    ['the versions of an earlier release', { ...currentVersions, kubernetes: '1.36.1' }, '0.0.1', '1.36.1-*'],
+    ['those of a later release', currentVersions, '99.0.0', undefined],
+  ])('with an archive that has %s', async (_, versions, release, kubelet) => {
+    const [teacher, archive] = [join(folder, 'teacher'), join(folder, 'class.tar')]
+    writeReleasedCache('of 0.5.0', teacher)
+    await writeArchive(archive, { steps: releasedSteps, versions, addImages: async () => [] }, buildOptions(teacher))
+    const relabel = `sed -i 's/"release": "[^"]*"/"release": "${release}"/' mirror.json`
+    execFileSync('sh', ['-ec', `tar -xf class.tar; ${relabel}; tar -cf class.tar mirror.json *.gz`], { cwd: folder })
+    const lab = { ...labWith(), mirror: { archive, sha256: await hashOfFile(archive, 'sha256', 'hex') } }
+    const result = await up({ ...isNew, lab })
+    expect([result.kubelet, result.text.includes('not built')]).toEqual([kubelet, false])
+  })
+})
+
+test('an update is refused for a part of the lab', () => {
+  expect(() => requestUpdate({ limit: 'workers', values: {} } as Options)).toThrow('with --limit')
+})

@@ -1,0 +1,219 @@
+import { join } from 'node:path'
+import { loadExistingCa, openCa } from '../../../engine/pki/authority.ts'
+import { cacheFolder } from '../../../engine/play/folders.ts'
+import { sharedTarget } from '../../../engine/play/hosts.ts'
+import { playResources } from '../../../engine/play/play.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { type Answer, absent, onOperator, present, type Resource } from '../../../engine/resource/resource.ts'
+import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { etcdGroup } from '../../../kube/control-plane/etcd.ts'
+import { upstreamVersion } from '../../../kube/package-lists.ts'
+import {
+  existingRegistryIdentity,
+  labRegistry,
+  openRegistryIdentity,
+  registryFact,
+} from '../../../kube/registry/identity.ts'
+import { desiredVersion, packagesFact, pinnedVersion, sourceFact } from '../../../kube/source.ts'
+import { findInstalledSource, type Installed, readInstalled } from '../../../kube/source-installed.ts'
+import {
+  choosePackageVersions,
+  fetchPackageLists,
+  originsFrom,
+  type PackageLists,
+  type Platform,
+  packageListsFact,
+} from '../../../kube/upstream.ts'
+import { minorOf, versions } from '../../../kube/versions.ts'
+import { crictlProgram } from '../../../mirror/go-modules.ts'
+import { listHaproxyPackages } from '../../../mirror/haproxy.ts'
+import { partFolder } from '../../../mirror/lab-parts.ts'
+import {
+  mirrorSource,
+  mirrorState,
+  readServerStates,
+  type ServeOptions,
+  startMirror,
+  stopMirror,
+} from '../../../mirror/serve.ts'
+import { findPlatform } from '../../inventory/platform.ts'
+import { warnOfBrokenProxies } from './host-proxy.ts'
+import { recordParts, replaceLostImages } from './parts.ts'
+import { isOfflineDryRun, readUpstream, renewKeys } from './upstream.ts'
+import { describeUnreadableLists } from './upstream-checks.ts'
+
+const title = 'Supply packages and images'
+
+/** Serves the mirror to the lab if it is the source, and tells roles where to install from. */
+export function supply(): Step {
+  return defineStep({
+    title,
+    plays: [title],
+    async perform(run: Run): Promise<void> {
+      // In check mode, the hosts may not have their new settings yet.
+      if (!run.options.check) await warnOfBrokenProxies(run)
+      if (run.lab.source === 'upstream') {
+        // `doctor` goes on after a failure here: roles must then see unknown versions, not an undeclared fact.
+        for (const { name } of run.lab.hosts) run.setFact(packagesFact(name), undefined)
+        run.setFact(packageListsFact, undefined)
+        await provideUpstream(run)
+        // The architecture of a virtual machine is only certain once it runs.
+        await findPlatform(run)
+      } else await serve(run)
+      await replaceLostImages(run)
+      await recordParts(run, { hasBooted: true })
+      await provideRegistry(run)
+    },
+  })
+}
+
+/** Provides the source, and the versions that hosts without packages will get: `packages of HOST`. */
+async function provideUpstream(run: Run): Promise<void> {
+  const { check, traits } = run.options
+  const view = run.view(sharedTarget)
+  const origins = originsFrom(run.lab.vars.upstream)
+  const controlPlanes = view.lab.hostsOf(controlPlaneGroup)
+  const others = ['cluster', etcdGroup].flatMap(view.lab.hostsOf).filter(host => run.takesPart(host))
+  const [platforms, nodes] = await Promise.all([
+    Promise.all(run.lab.hosts.map(async ({ name }) => [name, await platformOf(run, name)] as const)),
+    Promise.all([...new Set([...controlPlanes, ...others])].map(host => readInstalled(run.reach(), host))),
+  ])
+  // A plan says nothing about a host that is stopped or does not answer.
+  const considered = nodes.filter(({ is }) => !check || is !== 'unknown')
+  const installed = findInstalledSource(considered, origins, pinnedVersion(view))
+  const needsNothing = installed !== undefined || (nodes.length > 0 && considered.length === 0)
+  let packageLists: PackageLists = { kubernetes: undefined, docker: () => undefined, unread: [] }
+  if (needsNothing && !traits?.checksAll) run.setFact(sourceFact, installed && (await renewKeys(run, installed)))
+  else if (!(await isOfflineDryRun(run))) {
+    run.setFact(sourceFact, await readUpstream(run))
+    const known = platforms.flatMap(([, platform]) => platform ?? [])
+    packageLists = await fetchPackageLists(origins, known, run.signal, desiredVersion(view))
+  }
+  run.setFact(packageListsFact, packageLists)
+  const controlPlane = controlPlaneVersion(nodes.slice(0, controlPlanes.length), check)
+  for (const [host, platform] of platforms)
+    run.setFact(packagesFact(host), choosePackageVersions(packageLists, { platform, controlPlane }))
+  if (packageLists.unread.length > 0)
+    run.emit({ type: 'notice', level: 'warning', text: `${describeUnreadableLists(packageLists)}.` })
+}
+
+/** Undefined if the host does not run or refuses the login: its own plays report that. */
+async function platformOf(run: Run, host: string): Promise<Platform | undefined> {
+  if (run.found.get(host)?.is !== 'running' || run.failures.has(host) || !run.takesPart(host)) return undefined
+  const session = await run.session(host).catch(() => undefined)
+  return session?.facts.catch(() => undefined)
+}
+
+/** Kubernetes patch version of the control plane, if its minor version is the one tested here. */
+function controlPlaneVersion(nodes: readonly Answer<Installed>[], isCheck: boolean): Answer<string> {
+  const version = nodes
+    .flatMap(node => (node.is === 'present' ? (node.state.packages.kubeadm ?? node.state.packages.kubelet ?? []) : []))
+    .map(found => upstreamVersion(found.version))
+    .find(found => minorOf(found) === minorOf(versions.kubernetes.version))
+  if (version !== undefined) return present(version)
+  // A run that changes hosts continues without the version: no node joins then, and any patch release may join later.
+  return (isCheck && nodes.find(node => node.is === 'unknown')) || absent
+}
+
+/** Stops serving the mirror, even if the inventory or `--source` now names another source. The built files are kept. */
+export function noSupply(): Step {
+  return defineStep({
+    title: 'Stop supplying packages and images',
+    plays: [title],
+    async perform(run: Run): Promise<void> {
+      if (run.isPartial) return
+      await playServer(run, mirrorServerAbsent(run))
+    },
+  })
+}
+
+async function serve(run: Run): Promise<void> {
+  await playServer(run, server(run))
+  const options = await serveOptions(run)
+  const source = options && (await mirrorSource(options).catch(ignoreInCheckMode(run)))
+  if (!source) return
+  run.setFact(sourceFact, {
+    ...source,
+    listHaproxyPackages: listHaproxyPackages.bind(null, cacheFolder(), run.stateFolder),
+    ...(run.lab.manualCluster && {
+      crictlPath: join(await partFolder(cacheFolder(), run.stateFolder, crictlProgram), 'crictl'),
+    }),
+  })
+}
+
+/** The mirror's keys are unknown until it is built: check mode shows dependent values as "known after create". */
+const ignoreInCheckMode =
+  (run: Run) =>
+  (error: Error): undefined => {
+    if (!run.options.check) throw error
+    return undefined
+  }
+
+const playServer = (run: Run, resource: Resource<ServerState, undefined>): Promise<void> =>
+  playResources(run, title, sharedTarget, [{ resource, role: 'mirror' }])
+
+type ServerState = { readonly [server: string]: string }
+const identity = { kind: 'mirror-server', id: 'packages and images' } as const
+
+function server(run: Run): Resource<ServerState, undefined> {
+  return {
+    ...identity,
+    probe: onOperator(() => stateOf(run)),
+    diff: current =>
+      ['apt', 'registry'].flatMap(name => {
+        const before = current.is === 'present' ? (current.state[name] ?? null) : null
+        return before === 'running' ? [] : [{ attribute: name, before, after: 'running' }]
+      }),
+    async apply() {
+      const address = run.provider.operatorAddress()
+      if (address === undefined) throw new Error('the lab has no network for the mirror to listen on')
+      const authority = await openCa(run.stateFolder, run.lab.name)
+      await startMirror({ address, authority, ...(await contentOf(run)) }, run.signal)
+    },
+  }
+}
+
+function mirrorServerAbsent(run: Run): Resource<ServerState, undefined> {
+  return {
+    ...identity,
+    probe: onOperator(async () => present<ServerState>(await readServerStates(run.stateFolder))),
+    diff: current =>
+      Object.entries(current.is === 'present' ? current.state : {})
+        .filter(([, state]) => state !== 'stopped')
+        .map(([attribute, before]) => ({ attribute, before, after: 'stopped' })),
+    apply: () => stopMirror(run.stateFolder),
+  }
+}
+
+async function stateOf(run: Run) {
+  const options = await serveOptions(run)
+  return options ? present<ServerState>(await mirrorState(options)) : absent
+}
+
+/** Undefined if the lab has no network or CA yet: then nothing can have been served. */
+async function serveOptions(run: Run): Promise<ServeOptions | undefined> {
+  const address = run.provider.operatorAddress()
+  const authority = await loadExistingCa(run.stateFolder)
+  if (address === undefined || authority === undefined) return undefined
+  return { address, authority, ...(await contentOf(run)) }
+}
+
+const contentOf = async (run: Run): Promise<Omit<ServeOptions, 'address' | 'authority'>> => ({
+  namespace: await run.provider.findOperatorNamespace?.(),
+  stateFolder: run.stateFolder,
+  cacheFolder: cacheFolder(),
+})
+
+/** Certificate and password of the lab's registry: created on the first run, only read in check mode. */
+async function provideRegistry(run: Run): Promise<void> {
+  const [host] = run.lab.groups.get(labRegistry.group) ?? []
+  const address = host && run.view(host).lab.addressOf(host).value
+  if (address === undefined) return
+  run.setFact(
+    registryFact,
+    run.options.check
+      ? await existingRegistryIdentity(run.stateFolder, address)
+      : await openRegistryIdentity(run.stateFolder, run.lab.name, address),
+  )
+}

@@ -1,0 +1,89 @@
+/** Finds data that exists only in pods, for the commands that may delete them. */
+import { unlessAborted } from '../../../engine/connection/failures.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { defineStep, type Step } from '../../../engine/play/step.ts'
+import type { HostLoss } from '../../../engine/report/events.ts'
+import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { type Pod, refOf, showRef } from '../../../kube/api/objects.ts'
+import { listWorkloads } from '../../../kube/api/reader.ts'
+import { isEvictable } from '../../../kube/kubeadm/node-lifecycle.ts'
+import { podsOfWorkload } from '../../../kube/manifest/diagnosis.ts'
+import { findTerminatingClaimLosses, podDataLosses } from '../../../kube/manifest/losses.ts'
+import { ownerLabelOf, ownerOf } from '../../../kube/manifest/ownership.ts'
+import { controllerOf } from '../../../kube/nodes/data.ts'
+import { expectPresent } from '../../../kube/nodes/target.ts'
+
+/** Lists the data at risk if pods are replaced: all pods, or only those of these manifest folders. */
+export async function findPodData(
+  run: Run,
+  consent: HostLoss['consent'],
+  folders?: readonly string[],
+): Promise<readonly HostLoss[]> {
+  const { reader } = expectPresent(await run.api(cluster), 'The cluster')
+  return (await listWorkloads(reader))
+    .filter(workload => folders?.some(folder => ownerOf(run.lab.name, folder) === ownerLabelOf(workload)) ?? true)
+    .flatMap(workload => podDataLosses(workload))
+    .map(loss => ({ ...loss, detail: 'if its pod is replaced', consent, risk: 'possible' }))
+}
+
+/** A short timeout, so that a broken lab still stops quickly. */
+const lookupLimitSeconds = 15
+
+/** A control plane that keeps running evicts the pods of a stopped node. Asks or warns, also in a protected lab. */
+export const askToStopNodes = (): Step =>
+  defineStep({
+    title: 'Ask before pods with data are evicted',
+    async perform(run: Run): Promise<void> {
+      const running = (group: string): readonly string[] =>
+        (run.lab.groups.get(group) ?? []).filter(host => run.found.get(host)?.is === 'running')
+      const nodes = running('cluster').filter(host => run.takesPart(host))
+      const isEvicting = running(controlPlaneGroup).some(host => !run.takesPart(host))
+      if (!run.provider.stop || nodes.length === 0 || !isEvicting) return
+
+      const limit = AbortSignal.any([run.signal, AbortSignal.timeout(lookupLimitSeconds * 1000)])
+      const losses = await unlessAborted(limit, findEvictionLosses(run, nodes), () => undefined).catch(() => {
+        run.signal.throwIfAborted()
+        run.remind(
+          `The cluster did not answer. If it runs, it evicts the pods of ${nodes.join(', ')} in a few minutes.`,
+        )
+        return []
+      })
+      await run.consent(
+        losses.map(loss => ({ ...loss, risk: 'possible' })),
+        {
+          reason: `After a few minutes, the cluster evicts the pods of ${nodes.join(', ')}.`,
+          next: 'To keep them, stop the whole lab.',
+          ignoresProtection: true,
+        },
+      )
+      // The prompt may have run a backup, which takes the lease. Release it before the hosts stop.
+      await run.lease?.release()
+    },
+  })
+
+async function findEvictionLosses(run: Run, nodes: readonly string[]): Promise<readonly HostLoss[]> {
+  const api = await run.api(cluster)
+  if (api.is === 'absent') return []
+  const { reader } = expectPresent(api, 'The cluster')
+  const isEvicted = (pod: Pod): boolean => nodes.includes(pod.spec.nodeName ?? '') && isEvictable(pod)
+  const [pods, workloads] = await Promise.all([
+    reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
+    listWorkloads(reader),
+  ])
+  const evicted = pods.filter(isEvicted)
+  const marked = workloads.map(async workload => {
+    const losses = podDataLosses(workload)
+    return losses.length > 0 && (await podsOfWorkload(reader, workload)).some(isEvicted) ? losses : []
+  })
+  const bare = evicted
+    .filter(pod => !controllerOf(pod))
+    .map(
+      (pod): HostLoss => ({
+        host: cluster.name,
+        what: showRef(refOf(pod)),
+        detail: 'which no controller creates again',
+        consent: 'none',
+      }),
+    )
+  return [...bare, ...(await Promise.all(marked)).flat(), ...(await findTerminatingClaimLosses(reader, evicted))]
+}
