@@ -74,6 +74,16 @@ export interface Failure {
   readonly next?: string
 }
 
+/** A part of the end of a command. It replaces an earlier entry of the same kind and key. Lower ranks come first. */
+export type ClosingEntry = { readonly key: string; readonly rank?: number } & (
+  | { readonly kind: 'outcome' | 'summary' | 'warning' }
+  /** Withdraws the warning of this key. */
+  | { readonly kind: 'resolved' }
+  /** The key is the command. */
+  | { readonly kind: 'next'; readonly purpose: string }
+  | { readonly kind: 'blocker'; readonly failure: Failure }
+)
+
 export interface HostCount {
   ok: number
   changed: number
@@ -174,6 +184,8 @@ export type Notice = Stamped<
     shown?: true
     /** Printed at the end of the run, below the recap. */
     closing?: true
+    /** With `closing`: its place in the end. */
+    entry?: ClosingEntry
     /** A problem seen during a wait. Only a failed run repeats it at the end, because success resolves it. */
     transient?: true
     /** The class of a warning about an app. `will-not-work` is certain, given the current files and network. */

@@ -101,7 +101,7 @@ export class Tally {
         break
       case 'notice':
         if (event.loss) this.losses.push(event.loss)
-        else if (event.closing || event.level === 'warning') this.notices.push(event)
+        else if (event.closing || event.level === 'warning') this.#keep(event)
         this.newestBackup = event.newestBackup ?? this.newestBackup
         break
       case 'check.start':
@@ -128,6 +128,14 @@ export class Tally {
     if (this.activities.size + this.tasks.size > 0) return this.activities.get(host)
     const since = [...this.plays.values()].find(({ silentHosts }) => silentHosts.has(host))?.since
     return since === undefined || now - since < SLOW_MS ? undefined : { label: 'has not answered yet', since }
+  }
+
+  #keep(notice: Notice): void {
+    const { kind, key } = notice.entry ?? {}
+    const replaced = kind === 'resolved' ? 'warning' : kind
+    const earlier = this.notices.findIndex(({ entry }) => entry && entry.kind === replaced && entry.key === key)
+    if (earlier >= 0) this.notices.splice(earlier, 1)
+    if (kind !== 'resolved') this.notices.push(notice)
   }
 
   /** A wait whose detail changes keeps its start time. */
