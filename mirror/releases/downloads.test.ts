@@ -4,6 +4,7 @@ import { createHash, randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
 import type { RequestListener } from 'node:http'
 import { join } from 'node:path'
+import { gzipSync } from 'node:zlib'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { serve, useProxy } from '../../engine/connection/testing/http.ts'
 import type { Emit } from '../../engine/report/events.ts'
@@ -227,4 +228,36 @@ test("takes a program from an image's topmost layer that has it, if all digests 
   expect(await pull(describe('').digest)).toEqual(refused("the image's digest is"))
   expect(await pull(describe(index).digest, `${manifest} `)).toEqual(refused("the image's digest is"))
   expect(await pull(describe(index).digest)).toEqual(accepted)
+})
+
+/** The layers are listed from the bottom up. */
+async function pullLayers(...layers: readonly Buffer[]) {
+  const manifest = { layers: layers.map(layer => ({ digest: `sha256:${hash(layer)}`, size: layer.length })) }
+  const blobs = Object.fromEntries(layers.map(layer => [`/v2/a/blobs/sha256:${hash(layer)}`, layer]))
+  const server = await serve(servingFiles({ '/v2/a/manifests/v1': JSON.stringify(manifest), ...blobs }))
+  return download(server, { format: 'image', url: `${server}/v2/a/manifests/v1` })
+}
+
+test("skips BuildKit's empty layer, and whiteouts of other files", async () => {
+  const own = pack({ 'bin/.wh..wh..opq': '', 'bin/tool': printing('1.2.3') })
+  const others = pack({ 'bin/.wh.too': '', 'etc/.wh..wh..opq': '' })
+  expect(await pullLayers(own, gzipSync(Buffer.alloc(1024)), others)).toEqual(accepted)
+})
+
+test.each([
+  'bin/.wh.tool',
+  '.wh.bin',
+  'bin/.wh..wh..opq',
+  '.wh..wh..opq',
+])('refuses a program that a later layer removes with %s', async whiteout => {
+  expect(await pullLayers(packTool(), pack({ [whiteout]: '' }))).toEqual(refused('a layer removes bin/tool'))
+})
+
+test.each([
+  ['bin/tool', 'bin/other'],
+  ['bin', 'usr/other'],
+])('refuses a program if a later layer makes %s a link', async (link, file) => {
+  const folder = writeFolder({ [file]: '' })
+  symlinkSync('elsewhere', join(folder, link))
+  expect(await pullLayers(packTool(), packFolder(folder))).toEqual(refused('replaces it with a link'))
 })

@@ -1,7 +1,8 @@
 // Takes the programs out of a verified release, and lets each prove itself on this machine.
 import { existsSync } from 'node:fs'
-import { chmod, copyFile, open } from 'node:fs/promises'
-import { join } from 'node:path'
+import { chmod, copyFile, open, readFile, stat } from 'node:fs/promises'
+import { basename, dirname, join, resolve } from 'node:path'
+import { gunzipSync } from 'node:zlib'
 import { runProgram } from '../../engine/process/run.ts'
 import { clip, oneLine } from '../../engine/report/text.ts'
 import type { ReleasedPrograms } from './catalog.ts'
@@ -9,11 +10,13 @@ import type { ReleasedPrograms } from './catalog.ts'
 export const findMissingPrograms = ({ programs }: ReleasedPrograms, out: string): readonly string[] =>
   programs.filter(name => !existsSync(join(out, name)))
 
-/** Adds the programs that `out` lacks and this file has. Takes regular files only. */
+/** Adds the programs that `out` lacks and this file has. Takes regular files only. Layers come from the top down. */
 export async function unpackPrograms(release: ReleasedPrograms, file: string, out: string): Promise<void> {
   const { format, folder = '' } = release
   const missing = findMissingPrograms(release, out)
   if (format === 'program') return copyFile(file, join(out, ...missing))
+  if (format === 'image' && (await isEmptyLayer(file))) return
+  const hidden = new Set<string>()
   const { extract, ReadEntry } = await import('tar')
   await extract({
     file,
@@ -23,12 +26,30 @@ export async function unpackPrograms(release: ReleasedPrograms, file: string, ou
     // A larger read is inflated at once, and would raise the peak memory use.
     maxReadSize: 256 * 1024,
     filter(path, entry) {
-      const name = missing.find(one => folder + one === path.replace(/^\.\//, ''))
-      if (!name || !(entry instanceof ReadEntry) || entry.type !== 'File') return false
+      if (!(entry instanceof ReadEntry)) return false
+      const absolute = resolve('/', path)
+      for (const one of missing) if (hides(absolute, entry.type, `/${folder}${one}`)) hidden.add(one)
+      const name = missing.find(one => `/${folder}${one}` === absolute)
+      if (!name || entry.type !== 'File') return false
       entry.path = name
       return true
     },
   })
+  const lost = findMissingPrograms(release, out).find(name => hidden.has(name))
+  if (lost && format === 'image') throw new Error(`a layer removes ${folder}${lost}, or replaces it with a link`)
+}
+
+/** BuildKit writes only tar's end marker for an instruction that changes nothing, and node-tar refuses that. */
+const isEmptyLayer = async (file: string): Promise<boolean> =>
+  (await stat(file)).size < 1024 && gunzipSync(await readFile(file)).every(byte => byte === 0)
+
+/** Whether a layer's entry hides a file of lower layers. See "Whiteouts" in the OCI image specification. */
+function hides(path: string, type: string, file: string): boolean {
+  const covers = (ancestor: string): boolean => `${file}/`.startsWith(join(ancestor, '/'))
+  const name = basename(path)
+  if (name === '.wh..wh..opq') return covers(dirname(path))
+  if (name.startsWith('.wh.')) return covers(join(dirname(path), name.slice('.wh.'.length)))
+  return type === 'Directory' ? path === file : covers(path)
 }
 
 /** Throws unless every program is there, runs, and prints exactly the release's version. */
