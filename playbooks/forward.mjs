@@ -20,11 +20,11 @@ await command('forward', {
   ],
   exits: [0, 64, 65, 69, 70, 130],
   readOnly: true,
-  steps: ({ internal, forward, forwardInBackground, stopForward }, { rest, extra: { background, stop, skipTaken } }) =>
+  steps: (
+    { needAnyHost, forward, forwardInBackground, stopForward },
+    { rest, extra: { background, stop, skipTaken } },
+  ) =>
     stop
       ? [stopForward({ hasOtherArguments: background === true || rest.length > 0 })]
-      : [
-          internal.needCluster(),
-          background ? forwardInBackground(rest) : forward(rest, { skipTaken: skipTaken === true }),
-        ],
+      : [needAnyHost(), background ? forwardInBackground(rest) : forward(rest, { skipTaken: skipTaken === true })],
 })

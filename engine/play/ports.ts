@@ -11,6 +11,33 @@ export const loopback = '127.0.0.1'
 /** Maps a port of the lab to a local port: only root may listen below 1024, so 443 becomes 8443. */
 export const toUnprivilegedPort = (port: number): number => (port < 1024 ? port + 8000 : port)
 
+/** IPv6 is turned off, or missing from the kernel. */
+const noIpv6Codes = ['EADDRNOTAVAIL', 'EAFNOSUPPORT', 'EPROTONOSUPPORT']
+
+/**
+ * Listens on 127.0.0.1 and ::1, or on neither. `localhost` means both, so another program with the same port on one of
+ * them would get our clients. Port 0 takes any free port of 127.0.0.1, for clients that are given that address.
+ */
+export async function listenOnLoopback<S extends Server>(
+  create: () => S,
+  port: number,
+  signal?: AbortSignal,
+): Promise<readonly [S, ...S[]]> {
+  async function listen(host: string): Promise<S> {
+    const server = create()
+    await once(server.listen({ port, host, signal }), 'listening')
+    return server
+  }
+  const ipv4 = await listen(loopback)
+  try {
+    return port === 0 ? [ipv4] : [ipv4, await listen('::1')]
+  } catch (error) {
+    if (noIpv6Codes.includes((error as NodeJS.ErrnoException).code ?? '')) return [ipv4]
+    ipv4.close()
+    throw error
+  }
+}
+
 export interface SocketAddress {
   readonly host: string
   readonly port: number
@@ -53,18 +80,25 @@ export class Ports {
 
   /** Opens a connection. `remoteAddress` replaces the address that sshd connects to. */
   async connect(target: string, port: number, remoteAddress?: string): Promise<Duplex> {
+    this.#requireRunning(target)
     const { direct, ssh } = this.#route(target, port)
     if (!ssh) return connectDirectly({ host: target, port })
-    const tunnel = async () => {
-      const { connection } = await this.#run.session(ssh.host)
-      return openWithTimeout(connectTimeoutSeconds, connection.forward(remoteAddress ?? ssh.address, port))
-    }
+    const tunnel = () => this.tunnel(target, port, remoteAddress)
     const key = `${ssh.address} ${port}`
     if (!direct || this.#chosen.get(key) === 'ssh') return tunnel()
     if (this.#chosen.get(key) === 'direct') return connectDirectly(direct)
     const stream = await raceRoutes(direct, tunnel)
     this.#chosen.set(key, stream instanceof Socket ? 'direct' : 'ssh')
     return stream
+  }
+
+  /** Like `connect`, but always through SSH, which encrypts the way to the lab. */
+  async tunnel(target: string, port: number, remoteAddress?: string): Promise<Duplex> {
+    this.#requireRunning(target)
+    const { ssh } = this.#route(target, port)
+    if (!ssh) throw new Error('no host is running')
+    const { connection } = await this.#run.session(ssh.host)
+    return openWithTimeout(connectTimeoutSeconds, connection.forward(remoteAddress ?? ssh.address, port))
   }
 
   /** False if the port is reached only through SSH. A port that answers on neither route counts as direct. */
@@ -99,7 +133,7 @@ export class Ports {
     onFailure?: (error: Error) => void,
     signal?: AbortSignal,
   ): Promise<SocketAddress> {
-    const server = createServer({ allowHalfOpen: true, noDelay: true }, client => {
+    const accept = (client: Socket): void => {
       this.#clients.add(client)
       client.on('error', () => client.destroy()).on('close', () => this.#clients.delete(client))
       this.connect(target, port).then(
@@ -109,15 +143,23 @@ export class Ports {
           onFailure?.(error)
         },
       )
-    })
-    await once(server.listen({ port: localPort, host: loopback, signal }), 'listening')
-    this.#servers.add(server)
-    return { host: loopback, port: (server.address() as AddressInfo).port }
+    }
+    const create = (): Server => createServer({ allowHalfOpen: true, noDelay: true }, accept)
+    const servers = await listenOnLoopback(create, localPort, signal)
+    for (const server of servers) this.#servers.add(server)
+    return { host: loopback, port: (servers[0].address() as AddressInfo).port }
   }
 
   close(): void {
     for (const server of this.#servers) server.close()
     for (const client of this.#clients) client.destroy()
+  }
+
+  /** Without its host, a name or an address of the lab could lead to another machine of this network. */
+  #requireRunning(target: string): void {
+    const { found } = this.#run
+    if (found.has(target) && found.get(target)?.is !== 'running') throw new Error(`${target} is not running`)
+    if (found.size > 0 && this.#running().length === 0) throw new Error('no host is running')
   }
 
   #route(target: string, port: number): Route {

@@ -1,5 +1,4 @@
 // `forward --background`: the same command as a daemon, which `stop` ends and `up` starts again.
-import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import { createServer, type Server } from 'node:net'
@@ -9,7 +8,7 @@ import { AndamioError, type ExitCode } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { loadExistingCa } from '../../engine/pki/authority.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
-import { loopback } from '../../engine/play/ports.ts'
+import { listenOnLoopback } from '../../engine/play/ports.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { defineStep, type Step } from '../../engine/play/step.ts'
 import { failureOf } from '../../engine/play/stop.ts'
@@ -31,6 +30,8 @@ export interface Listening {
   /** Those whose local port another program has. */
   readonly taken: readonly Forward[]
   readonly web?: WebAccess
+  /** The API has not answered yet, so the ports of Services are missing. */
+  readonly awaitsApi?: true
 }
 
 const cli = fileURLToPath(new URL('../../playbooks/lib/cli.mjs', import.meta.url))
@@ -73,7 +74,8 @@ export async function startBackgroundForward(run: Run, ports: readonly string[])
     settings: [JSON.stringify([ports, hosts, ca, clientPorts(run, []), domainOf(run.view(sharedTarget))])],
     isReady: async () => (await readListening(run)) !== undefined,
   }
-  if ((await daemonState(daemon)) !== 'running') {
+  // The API may be back, and the ports must be open when this returns.
+  if ((await daemonState(daemon)) !== 'running' || (await readListening(run))?.awaitsApi) {
     await stopDaemon(daemon)
     await rm(logFile(run), { force: true })
   }
@@ -111,8 +113,9 @@ export const resumeForward = (): Step =>
       let ports: readonly string[] = []
       try {
         ports = readJson<string[]>(portsFile(run)) ?? []
-        const { taken } = await startBackgroundForward(run, ports)
+        const { taken, awaitsApi } = await startBackgroundForward(run, ports)
         for (const forward of taken) run.remind(describeTaken(run, forward))
+        if (awaitsApi) run.remind(describeMissingApi(run))
       } catch (error) {
         run.signal.throwIfAborted()
         const [again, giveUp] = [forwardCommand(run, ports), commandFor(run.lab, 'forward', '--stop')]
@@ -127,6 +130,9 @@ export const describeTaken = ({ lab }: Run, { localPort, port, description }: Fo
   `The local port ${localPort} (${description}) is in use, and is forwarded once it is free. ` +
   `For another port: ${commandFor(lab, 'forward', `${otherLocalPort(localPort)}:${port}`)}`
 
+export const describeMissingApi = ({ lab }: Run): string =>
+  `The cluster's API does not answer. Services are forwarded once it does. For the cause: ${commandFor(lab, 'status')}`
+
 /** Daemons are identified through /proc. */
 export const hasDaemons = process.platform === 'linux'
 
@@ -140,13 +146,15 @@ export const isForwardingAll = async (run: Run): Promise<boolean> =>
 export const hasIngress = (run: Run): boolean => systemsIn(run).some(({ system }) => system.name === 'ingress')
 
 /** Takes the first free port from 8800 on, so that several labs can be open in a browser. */
-export async function listenForBrowsers(server: Server, port = 8800): Promise<number> {
+export async function listenForBrowsers<S extends Server>(
+  create: () => S,
+  port = 8800,
+): Promise<{ readonly port: number; readonly servers: readonly S[] }> {
   try {
-    await once(server.listen(port, loopback), 'listening')
-    return port
+    return { port, servers: await listenOnLoopback(create, port) }
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw error
-    return listenForBrowsers(server, port + 1)
+    return listenForBrowsers(create, port + 1)
   }
 }
 
@@ -155,6 +163,7 @@ export async function findWebAccess(run: Run): Promise<WebAccess | undefined> {
   if (!hasIngress(run)) return undefined
   const { web } = (await findBackgroundForward(run)) ?? {}
   if (web) return web
-  const trial = createServer()
-  return { domain: domainOf(run.view(sharedTarget)), port: await listenForBrowsers(trial).finally(() => trial.close()) }
+  const { port, servers } = await listenForBrowsers(() => createServer())
+  for (const server of servers) server.close()
+  return { domain: domainOf(run.view(sharedTarget)), port }
 }

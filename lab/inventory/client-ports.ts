@@ -23,15 +23,25 @@ export async function listServices(run: Run): Promise<readonly Service[]> {
   return session.is === 'present' ? session.state.reader.list<Service>({ apiVersion: 'v1', kind: 'Service' }) : []
 }
 
-/** The NodePorts of these Services, and the ports that systems open on the workers. */
+export const isRunning = ({ found }: Run, host: string): boolean => found.get(host)?.is === 'running'
+
+const preferRunning = (run: Run, hosts: readonly string[]): string =>
+  hosts.find(host => isRunning(run, host)) ?? hosts[0] ?? pickControlPlane(run)
+
+const workersOf = ({ lab }: Run): readonly string[] => lab.groups.get('workers') ?? []
+
+/** A node for NodePorts, which answer on all of them. */
+export const pickNode = (run: Run): string => preferRunning(run, [pickControlPlane(run), ...workersOf(run)])
+
+/** The NodePorts of these Services, and the ports that systems open on the workers; at hosts that run, if possible. */
 export function clientPorts(run: Run, services: readonly Service[]): readonly ClientPort[] {
   const nodePorts = services.flatMap(service =>
     (service.spec.ports ?? []).flatMap(({ nodePort: port, protocol }) =>
-      port && protocol === 'TCP' ? [{ target: pickControlPlane(run), port, description: serviceName(service) }] : [],
+      port && protocol === 'TCP' ? [{ target: pickNode(run), port, description: serviceName(service) }] : [],
     ),
   )
-  const [worker = pickControlPlane(run)] = run.lab.groups.get('workers') ?? []
-  const balancer = loadBalancerHostOf(run.view(sharedTarget)) ?? worker
+  const worker = preferRunning(run, workersOf(run))
+  const balancer = preferRunning(run, [loadBalancerHostOf(run.view(sharedTarget)) ?? worker, worker])
   const hostPorts = systemsIn(run).flatMap(({ system, use: { opens = {} } }) =>
     Object.entries(opens).map(([purpose, port]) => ({
       target: port === 80 || port === 443 ? balancer : worker,

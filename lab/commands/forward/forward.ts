@@ -1,3 +1,4 @@
+import { addAbortListener } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
@@ -6,12 +7,14 @@ import { loadExistingCa } from '../../../engine/pki/authority.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import { loopback, toUnprivilegedPort } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import { adviseUp } from '../../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
-import { apiPort, cluster, pickControlPlane } from '../../../kube/api/cluster.ts'
+import { apiPort, pickControlPlane } from '../../../kube/api/cluster.ts'
 import type { Service } from '../../../kube/api/objects.ts'
 import { domainOf } from '../../../roles/load-balancer/ingress-vars.ts'
 import {
+  describeMissingApi,
   describeTaken,
   type Forward,
   hasDaemons,
@@ -24,10 +27,19 @@ import {
   resumeForward,
   startBackgroundForward,
 } from '../../daemons/background-forward.ts'
-import { type ClientPort, clientPorts, listServices, serviceName, usageHints } from '../../inventory/client-ports.ts'
+import {
+  type ClientPort,
+  clientPorts,
+  isRunning,
+  pickNode,
+  serviceName,
+  usageHints,
+} from '../../inventory/client-ports.ts'
 import { toBrowserUrl, type WebAccess } from '../../inventory/web-names.ts'
-import { needsForward } from '../../steps/access/kubeconfig.ts'
-import { createWebProxy } from './web-proxy.ts'
+import { LabWatch } from './lab-watch.ts'
+import { createWebProxy, type Ingress } from './web-proxy.ts'
+
+export { needAnyHost } from '../../steps/access/login.ts'
 
 /** An argument of `forward`: `[LOCAL:][HOST:|NAMESPACE/SERVICE:]PORT`. */
 interface PortSpec {
@@ -36,9 +48,12 @@ interface PortSpec {
   readonly port: number
 }
 
+/** How long the start waits for the API. */
+const apiLimitSeconds = 20
+
 /**
  * Forwards local ports to the lab until the run is interrupted: the given ones, or all that clients use. Follows the
- * Services as they come and go.
+ * hosts, the API and the Services as they come and go.
  */
 export function forward(args: readonly string[] = [], { skipTaken = false, pollSeconds = 5 } = {}): Step {
   const specs = args.map(parsePortSpec)
@@ -47,26 +62,40 @@ export function forward(args: readonly string[] = [], { skipTaken = false, pollS
     async perform(run: Run): Promise<void> {
       const isAll = specs.length === 0
       if (isAll && !skipTaken && (await isForwardingAll(run))) return forwardInBackground().perform(run)
-      const api = isAll ? await indirectApi(run) : []
-      const wanted = await listForwards(run, specs, api)
-      if (wanted.length === 0 && !skipTaken)
+      const watch = await watchLab(run)
+      let wanted = listForwards(run, specs, watch)
+      if (wanted.length === 0 && watch.services && !skipTaken)
         throw usageError({ message: 'The lab has no NodePort', next: 'Specify a port, such as 8080:default/web:80.' })
-      const listeners = new Listeners(run)
-      let state = await listeners.update(wanted, (one, error) => {
+      const listeners = new Listeners(run, watch)
+      const needsApi = isAll || specs.some(isService)
+      async function listen(onTaken?: OnTaken): Promise<Listening> {
+        const awaitsApi = needsApi && !watch.services
+        return { ...(await listeners.update(wanted, onTaken)), ...(awaitsApi && { awaitsApi }) }
+      }
+      let state = await listen((one, error) => {
         if (!skipTaken) throw portUnavailable(run, error, one, wanted, args)
       })
-      const web = isAll && hasIngress(run) ? { web: await serveBrowsers(run) } : {}
+      const ingressHost = (): string => wanted.find(({ port }) => port === 443)?.target ?? pickNode(run)
+      const web = isAll && hasIngress(run) ? { web: await serveBrowsers(run, watch, ingressHost) } : {}
       const announce = () => report(run, 'Forwarding until Ctrl-C:', { ...state, ...web }, isAll)
       announce()
       while (await sleep(pollSeconds * 1000, true, { signal: run.signal }).catch(() => false)) {
-        // The ports stay while the API is down, as in a drill. A restore may give it another CA.
-        const current = await listForwards(run, specs, api).catch(() => run.closeApi(cluster))
+        await watch.refreshHosts()
+        await watch.refreshServices(pollSeconds)
+        wanted = followForwards(run, specs, watch, wanted)
         const before = state
-        if (current) state = await listeners.update(current)
+        state = await listen()
         if (!isDeepStrictEqual(state, before)) announce()
       }
     },
   })
+}
+
+async function watchLab(run: Run): Promise<LabWatch> {
+  const watch = new LabWatch(run)
+  await watch.refreshServices(apiLimitSeconds)
+  run.signal.throwIfAborted()
+  return watch
 }
 
 export function forwardInBackground(args: readonly string[] = []): Step {
@@ -77,7 +106,7 @@ export function forwardInBackground(args: readonly string[] = []): Step {
   return defineStep({
     title: 'Forward ports',
     async perform(run: Run): Promise<void> {
-      if (specs.length > 0) await listForwards(run, specs, [])
+      if (specs.some(({ name }) => name)) listForwards(run, specs, await watchLab(run))
       const heading = `Forwarding in the background, also after the next up. To end it: ${commandFor(run.lab, 'forward', '--stop')}`
       const listening = await startBackgroundForward(run, args).catch(async (error: unknown) => {
         // The previous one was ended, to free its ports.
@@ -110,7 +139,7 @@ const describeWeb = (web: WebAccess): string =>
   `every Ingress: NAME.${web.domain} is at ${toBrowserUrl(`NAME.${web.domain}`, web)}`
 
 function report(run: Run, heading: string, listening: Listening, withHints: boolean): void {
-  const { forwards, taken, web } = listening
+  const { forwards, taken, web, awaitsApi } = listening
   const lines = [
     heading,
     ...forwards.map(each => formatPort(each.localPort, describe(each))),
@@ -118,31 +147,70 @@ function report(run: Run, heading: string, listening: Listening, withHints: bool
     ...(withHints ? usageHints(run, loopback, web) : []),
   ]
   run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), data: JSON.parse(JSON.stringify(listening)) })
-  for (const each of taken) run.emit({ type: 'notice', level: 'warning', text: describeTaken(run, each) })
+  const stopped = new Set(
+    forwards.map(({ target }) => target).filter(host => run.found.has(host) && !isRunning(run, host)),
+  )
+  const warnings = [
+    ...taken.map(each => describeTaken(run, each)),
+    ...[...stopped].map(host => `${host} is not running, so its ports do not answer. ${adviseUp(run, 'Start it')}`),
+    ...(awaitsApi ? [describeMissingApi(run)] : []),
+  ]
+  for (const text of warnings) run.emit({ type: 'notice', level: 'warning', text })
 }
 
-async function listForwards(
+const isService = ({ name }: PortSpec): boolean => name?.includes('/') ?? false
+
+/** Leaves out the Services until the API has answered. Throws if a spec names something that the lab lacks. */
+function listForwards(run: Run, specs: readonly PortSpec[], { services, isApiIndirect }: LabWatch): readonly Forward[] {
+  const offered = clientPorts(run, services ?? [])
+  if (specs.length > 0)
+    return specs
+      .filter(spec => services || !isService(spec))
+      .map(spec => ({ ...resolveSpec(run, spec, offered, services ?? []), localPort: spec.localPort }))
+  const api = isApiIndirect ? [{ target: pickControlPlane(run), port: apiPort, description: 'Kubernetes API' }] : []
+  return [...offered, ...api].map(each => ({ ...each, localPort: toUnprivilegedPort(each.port) }))
+}
+
+/**
+ * Like `listForwards`, after the start. A named Service keeps its local port while it is missing. A port stays with its
+ * host for as long as that runs, because one that has just come back does not serve yet.
+ */
+function followForwards(
   run: Run,
   specs: readonly PortSpec[],
-  api: readonly ClientPort[],
-): Promise<readonly Forward[]> {
-  const services = await listServices(run)
-  const offered = clientPorts(run, services)
-  return specs.length > 0
-    ? specs.map(spec => ({ ...resolveSpec(run, spec, offered, services), localPort: spec.localPort }))
-    : [...offered, ...api].map(each => ({ ...each, localPort: toUnprivilegedPort(each.port) }))
+  watch: LabWatch,
+  previous: readonly Forward[],
+): readonly Forward[] {
+  const findPrevious = ({ localPort, port }: Forward | PortSpec): Forward | undefined =>
+    previous.find(each => each.localPort === localPort && each.port === port)
+  function follow(spec: PortSpec): Forward | readonly Forward[] {
+    try {
+      return listForwards(run, [spec], watch)
+    } catch (error) {
+      run.warnOnce(`${(error as Error).message}. The local port ${spec.localPort} works once that changes.`)
+      return findPrevious(spec) ?? []
+    }
+  }
+  return (specs.length > 0 ? specs.flatMap(follow) : listForwards(run, [], watch)).map(each => {
+    const { target } = findPrevious(each) ?? each
+    return isRunning(run, target) ? { ...each, target } : each
+  })
 }
+
+type OnTaken = (forward: Forward, error: Error) => void
 
 /** The local ports that are open. Closing one leaves its connections alone. */
 class Listeners {
   readonly #run: Run
   readonly #open = new Map<string, AbortController>()
+  readonly #watch: LabWatch
 
-  constructor(run: Run) {
+  constructor(run: Run, watch: LabWatch) {
     this.#run = run
+    this.#watch = watch
   }
 
-  async update(wanted: readonly Forward[], onTaken?: (forward: Forward, error: Error) => void): Promise<Listening> {
+  async update(wanted: readonly Forward[], onTaken?: OnTaken): Promise<Listening> {
     for (const [key, listener] of this.#open) {
       if (wanted.some(each => keyOf(each) === key)) continue
       listener.abort()
@@ -154,8 +222,10 @@ class Listeners {
   }
 
   async #listen(one: Forward): Promise<void> {
-    const warn = ({ message }: Error) =>
+    const warn = ({ message }: Error): void => {
+      this.#watch.suspectHosts()
       this.#run.emit({ type: 'notice', level: 'warning', text: `No connection to ${describe(one)}: ${message}` })
+    }
     const listener = new AbortController()
     await this.#run.ports.forward(one.localPort, one.target, one.port, warn, listener.signal)
     this.#open.set(keyOf(one), listener)
@@ -164,20 +234,20 @@ class Listeners {
 
 const keyOf = ({ localPort, target, port }: Forward): string => `${localPort} ${target} ${port}`
 
-async function serveBrowsers(run: Run): Promise<WebAccess> {
+async function serveBrowsers(run: Run, watch: LabWatch, ingressHost: () => string): Promise<WebAccess> {
   const domain = domainOf(run.view(sharedTarget))
-  const { target = pickControlPlane(run) } = clientPorts(run, []).find(({ port }) => port === 443) ?? {}
-  const ca = (await loadExistingCa(run.stateFolder))?.certificate ?? ''
-  const server = createWebProxy({ domain, ca, connect: port => run.ports.connect(target, port) })
-  run.signal.addEventListener('abort', () => server.close().closeAllConnections())
-  return { domain, port: await listenForBrowsers(server) }
-}
-
-/** The API is forwarded only if the kubeconfig needs that: Docker Desktop's own Kubernetes has the same local port. */
-async function indirectApi(run: Run): Promise<readonly ClientPort[]> {
-  const target = pickControlPlane(run)
-  const isDirect = !(await needsForward(run)) && (await run.ports.isDirect(target, apiPort))
-  return isDirect ? [] : [{ target, port: apiPort, description: 'Kubernetes API' }]
+  const ingress: Ingress = {
+    domain,
+    ca: (await loadExistingCa(run.stateFolder))?.certificate ?? '',
+    connect: port =>
+      run.ports.connect(ingressHost(), port).catch((error: unknown) => {
+        watch.suspectHosts()
+        throw error
+      }),
+  }
+  const { port, servers } = await listenForBrowsers(() => createWebProxy(ingress))
+  for (const server of servers) addAbortListener(run.signal, () => server.close().closeAllConnections())
+  return { domain, port }
 }
 
 const describe = ({ target, port, description }: ClientPort): string =>
@@ -194,14 +264,18 @@ function parsePortSpec(text: string): PortSpec {
   })
 }
 
+const firstNodePort = 30_000
+
 function resolveSpec(
   run: Run,
   { name, port }: PortSpec,
   offered: readonly ClientPort[],
   services: readonly Service[],
 ): ClientPort {
-  if (name === undefined)
-    return offered.find(each => each.port === port) ?? { target: pickControlPlane(run), port, description: '' }
+  if (name === undefined) {
+    const target = port >= firstNodePort ? pickNode(run) : pickControlPlane(run)
+    return offered.find(each => each.port === port) ?? { target, port, description: '' }
+  }
   const hosts = run.lab.hosts.map(host => host.name)
   if (hosts.includes(name)) return { target: name, port, description: '' }
   const service = services.find(each => serviceName(each) === name)
@@ -228,16 +302,17 @@ function portUnavailable(
   args: readonly string[],
 ): Error {
   const { localPort } = one
-  const { code, message } = error as NodeJS.ErrnoException
-  const corrected = all.map((each, index) => {
-    const spec = args[index] ?? String(each.port)
-    return each === one ? spec.replace(/^(\d+:)?/, `${otherLocalPort(localPort)}:`) : spec
-  })
+  const { code, message, address } = error as NodeJS.ErrnoException & { readonly address?: string }
+  const specs = args.length > 0 ? args : all.map(({ port }) => String(port))
+  const culprit = specs.findLastIndex(spec => parsePortSpec(spec).localPort === localPort)
+  const corrected = specs.map((spec, index) =>
+    index === culprit ? spec.replace(/^(\d+:)?/, `${otherLocalPort(localPort)}:`) : spec,
+  )
   const advice = code === 'EADDRINUSE' ? `Stop the program that uses it (lsof -i :${localPort}), or use` : 'Use'
   return new AndamioError({
     code: 'local-port-unavailable',
     message: `Cannot forward the local port ${localPort} to ${describe(one)}`,
-    place: `${loopback}:${localPort}`,
+    place: `${address === '::1' ? '[::1]' : loopback}:${localPort}`,
     cause: listenErrors[code ?? ''] ?? message,
     next: `${advice} another port: ${commandFor(run.lab, 'forward', ...corrected)}`,
   })

@@ -10,7 +10,6 @@ import { listen } from '../../../engine/connection/testing/http.ts'
 import { openCa } from '../../../engine/pki/authority.ts'
 import { loopback } from '../../../engine/play/ports.ts'
 import { useSharedFolder } from '../../../engine/testing/scratch.ts'
-import { listenForBrowsers } from '../../daemons/background-forward.ts'
 import { withBrowserUrls } from '../../inventory/web-names.ts'
 import { createWebProxy } from './web-proxy.ts'
 
@@ -75,11 +74,6 @@ test("a server without the lab's certificate gets no request", async () => {
     (await openCa(join(folder, 'other'), 'other')).certificate,
   )
   expect(await read({ host })).toMatch(/^andamio forward: .*certificate/)
-})
-
-test('a port in use is passed over', async () => {
-  const [taken, server] = [await listen(createServer()), createServer()]
-  expect(await listenForBrowsers(server, taken).finally(() => server.close())).toBeGreaterThan(taken)
 })
 
 test("hints get the proxy's addresses for the lab's domain only", () => {

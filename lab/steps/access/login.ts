@@ -183,7 +183,16 @@ export function needCluster(): Step {
   })
 }
 
-const hostsThatAre = ({ lab, found }: Run, is: 'absent' | 'stopped'): readonly string[] =>
+/** Like `needCluster`, for a command that is of use as long as one host runs. */
+export const needAnyHost = (): Step =>
+  defineStep({
+    title: 'Look for the hosts',
+    async perform(run: Run): Promise<void> {
+      if (hostsThatAre(run, 'running').length === 0) await needCluster().perform(run)
+    },
+  })
+
+const hostsThatAre = ({ lab, found }: Run, is: 'absent' | 'stopped' | 'running'): readonly string[] =>
   lab.hosts.map(({ name }) => name).filter(name => (found.get(name)?.is ?? 'absent') === is)
 
 function hostsNotRunning(run: Run, notBuilt: readonly string[], stopped: readonly string[]): AndamioError {
