@@ -144,17 +144,6 @@ it('asks only for the passphrase of the key that the host accepts', async () => 
   expect(ask.mock.calls).toEqual([[path('bare')]])
 })
 
-test('a pair with a missing byte is not returned', () => {
-  const good = makeKeyPair('lab')
-  const blob = Buffer.from(good.public.split(' ')[1] ?? '', 'base64')
-  // ssh2 writes a public part that begins with a zero with 31 bytes instead of 32.
-  const short = Buffer.concat([blob.subarray(0, 15), Buffer.from([0, 0, 0, 31]), blob.subarray(20)])
-  const bad = { ...good, public: `ssh-ed25519 ${short.toString('base64')} lab` }
-  const make = vi.fn().mockReturnValueOnce(bad).mockReturnValueOnce(good)
-  expect(makeKeyPair('lab', make)).toBe(good)
-  expect(make.mock.calls).toEqual([['lab'], ['lab']])
-})
-
 test('all of a thousand pairs have complete keys', () => {
   const bytes = (line: string): number => Buffer.from(line.split(' ')[1] ?? '', 'base64').length
   const lengths = Array.from({ length: 1000 }, () => bytes(makeKeyPair('x').public))

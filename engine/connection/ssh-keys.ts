@@ -285,16 +285,4 @@ export interface KeyPair {
   readonly public: string
 }
 
-const ed25519 = (comment: string): KeyPair => ssh2.utils.generateKeyPairSync('ed25519', { comment })
-
-/**
- * Creates an ed25519 key pair. ssh2 takes a leading zero of the public part for padding and drops it, so one pair in
- * 256 is a byte short and unusable (https://github.com/mscdex/ssh2/issues/1513). Such a pair is never returned.
- */
-export function makeKeyPair(comment: string, make: (comment: string) => KeyPair = ed25519): KeyPair {
-  for (;;) {
-    const pair = make(comment)
-    const halves = [pair.public, pair.private].map(half => ssh2.utils.parseKey(half))
-    if (!halves.some(half => half instanceof Error)) return pair
-  }
-}
+export const makeKeyPair = (comment: string): KeyPair => ssh2.utils.generateKeyPairSync('ed25519', { comment })
