@@ -7,15 +7,6 @@ const list = (folder: string, recursive = false) =>
 const pages = [...list('.'), ...list('docs/', true).map(name => `docs/${name}`)].filter(name => name.endsWith('.md'))
 const read = (page: string | URL) => readFileSync(new URL(page, project), 'utf8')
 
-test('docs/testing.md has a row for each long test of the release set', () => {
-  const calls = read('release/tests.txt').trim().split('\n')
-  const section = read('docs/testing.md')
-    .split('\n## ')
-    .find(text => text.startsWith('The release set'))
-  expect(calls).toContain('backup')
-  expect(section?.match(/(?<=^\| `)[^`]+/gm)).toEqual(calls.filter(call => !call.includes(',')))
-})
-
 test('every link between pages leads to a file and a heading that exist', () => {
   const anchorsOf = (page: URL) =>
     (read(page).match(/(?<=^#+ ).*/gm) ?? []).map(

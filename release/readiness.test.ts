@@ -37,6 +37,17 @@ test('accepts a tested commit, and names the results from before a fix', () => {
   expect(checkReadiness(cwd)).toMatchObject({ commit: fix, blockers: [], earlier: [{ call: 'lab root' }] })
 })
 
+test('refuses a test outside the release set whose last whole run failed', () => {
+  const runs = [
+    {},
+    { call: 'stacks', isSuccess: false },
+    { call: 'stacks -t a' },
+    { call: 'site -t b', isSuccess: false },
+  ]
+  commit({ 'docs/test-results.jsonl': runs.flatMap(run => Object.values(result(run))).join('\n') })
+  expect(checkReadiness(cwd).blockers).toEqual(['stacks has failed. Run: npm run e2e -- stacks'])
+})
+
 test.each<[string, () => unknown]>([
   ['?? new.ts', () => writeFiles(cwd, { 'new.ts': '' })],
   ['a section "## 1.1.0"', () => commit({ 'CHANGELOG.md': '## Unreleased\n## 1.0.0' })],

@@ -31,7 +31,10 @@ export function checkReadiness(checkout: string): Readiness {
     blockers.push(`CHANGELOG.md must begin with a section "## ${version}", the version of package.json.`)
   if (releases.some(release => JSON.parse(git('show', `${release}:package.json`)).version === version))
     blockers.push(`${version} is released already. Raise it: npm version minor --no-git-tag-version`)
-  for (const call of read('release/tests.txt').trim().split(/[\n,]/)) {
+  const releaseSet = read('release/tests.txt').trim().split(/[\n,]/)
+  // Cases that have passed one by one do not make up for a whole run that failed.
+  const failed = results.filter(({ call, isSuccess }) => !isSuccess && !call.includes(' -t ')).map(({ call }) => call)
+  for (const call of new Set([...releaseSet, ...failed])) {
     const run = results.find(one => one.call === call)
     const block = (reason: string) => blockers.push(`${call} ${reason}. Run: npm run e2e -- ${call}`)
     if (!run) block('has no result')

@@ -1,4 +1,4 @@
-/** The end-to-end tests, and their last results: all in docs/test-results.jsonl, the release set in docs/testing.md. */
+/** The end-to-end tests, and their last results in docs/test-results.jsonl. */
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
@@ -46,7 +46,6 @@ export interface RecordedRun extends Omit<Result, 'args' | 'seconds'> {
 }
 
 const resultsFile = 'docs/test-results.jsonl'
-const page = join(project, 'docs/testing.md')
 const git = (...args: string[]): string => execFileSync('git', args, { cwd: project, encoding: 'utf8' }).trim()
 
 export const readResults = (checkout = project): readonly RecordedRun[] =>
@@ -72,15 +71,4 @@ export function recordResult(file: TestFile, { commit, args, seconds, ...counts 
   const kept = readResults().filter(run => run.call !== call && !(isWhole && run.call.startsWith(`${call} -t `)))
   const runs = testFiles.flatMap(({ name }) => [...kept, latest].filter(run => run.call.split(' ')[0] === name))
   writeFileSync(join(project, resultsFile), runs.map(run => `${JSON.stringify(run)}\n`).join(''))
-  updateReleaseSet(latest)
-}
-
-/** The page has a row for each long test of the release set, and none for other tests. */
-function updateReleaseSet({ call, commit, isSuccess, passed, failed, skipped, minutes, cpus }: RecordedRun): void {
-  const notRun = skipped > 0 ? `, ${skipped} not run` : ''
-  const result = `${isSuccess ? '' : '**failed**: '}${passed} of ${passed + failed} passed${notRun}`
-  const start = `| \`${call}\` |`
-  const row = `${start} ${result} | ${commit} | ${minutes.toFixed(1)} | ${cpus} |`
-  const lines = readFileSync(page, 'utf8').split('\n')
-  writeFileSync(page, lines.map(line => (line.startsWith(start) ? row : line)).join('\n'))
 }
