@@ -86,13 +86,53 @@ export const editors: Tool = {
   install: on => installPackages(on, ['vim', 'nano', 'less', 'jq', 'bash-completion']),
 }
 
+export const networkTools: Tool = {
+  name: 'wget, nslookup, nc',
+  isInstalled: hasPrograms('wget', 'nslookup', 'nc'),
+  install: on => installPackages(on, ['wget', 'bind9-dnsutils', 'netcat-openbsd']),
+}
+
+/** Gives a program a name on every user's PATH, if the host has the program and the name is free. */
+function linkProgram(program: string, name: string, ...then: readonly string[]): Tool {
+  const link = `/usr/local/bin/${name}`
+  const script = ['umask 022', ...then, sh`ln -s "$(command -v ${program})" ${link}`].join('\n')
+  return {
+    name,
+    isInstalled: sh`[ -e ${link} ] || [ -L ${link} ] || ! ${raw(hasPrograms(program))}`,
+    install: on => on.run(script, { what: `link ${name}` }),
+  }
+}
+
+/** bash-completion reads each file here at the first Tab after its command. */
+const completions = '/usr/local/share/bash-completion/completions'
+
+/** Debian has it in /usr/sbin, which is only on root's PATH. */
+export const showmount: Tool = linkProgram('showmount', 'showmount')
+
+/** Unlike an alias, a link also works in scripts and behind `watch`. */
+export const shortKubectl: Tool = linkProgram(
+  'kubectl',
+  'k',
+  createScript(`${completions}/k`, 'source <(kubectl completion bash)\ncomplete -o default -F __start_kubectl k\n'),
+)
+
+/** The export is closed to all but its owner and its group, which has no name until then. */
+export const exportGroup = (account: string, gid: number): Tool => ({
+  name: 'access to the export',
+  isInstalled: sh`id -G ${account} | grep -qw ${gid}`,
+  install(on) {
+    const script = sh`getent group ${gid} >/dev/null || groupadd --gid ${gid} ${`nfs-${gid}`}
+usermod --append --groups ${gid} ${account}`
+    return on.run(script, { what: `add ${account} to the export's group` })
+  },
+})
+
 export const crictlSettings = { path: '/etc/crictl.yaml', content: `runtime-endpoint: ${criSocket}\ntimeout: 30\n` }
 
 const settingsFiles = [
   crictlSettings,
-  // bash-completion reads each at the first Tab after its command.
   ...['kubectl', 'kubeadm', 'crictl'].map(name => ({
-    path: `/usr/local/share/bash-completion/completions/${name}`,
+    path: `${completions}/${name}`,
     content: `source <(${name} completion bash)\n`,
   })),
 ]

@@ -10,6 +10,7 @@ import { nodesAndPods } from '../../kube/checks/nodes.ts'
 import { runKubectl, scene, showKubectl, withCommands } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
 import { imageOf } from '../../roles/images/role.ts'
+import { describeEarlierImage, hasEarlierImage } from '../earlier-image.ts'
 
 type Lab = CheckedLab<{ readonly replicas: number }>
 
@@ -78,7 +79,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   {
     id: 'S2-B6',
     title: 'The client reaches each replica by its name, and all have the same data',
-    look: run => untilConsistent(run, replicas),
+    look: async run => (await untilConsistent(run, replicas)) + (await resolveReplicas(run, replicas)),
   },
   {
     id: 'S2-B7',
@@ -86,6 +87,22 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
     look: async run => (await runClient(run, ['try'])).replaceAll('\n', '; '),
   },
 ]
+
+/** Looks up each replica from the client's pod, and returns the end of the check's result. */
+async function resolveReplicas(run: Run, replicas: number): Promise<string> {
+  if (hasEarlierImage(run, await store.get<Pod>(run, 'Pod', 'cliente'), 'raft/cltraft'))
+    return describeEarlierImage(run, 'nslookup')
+  for (let index = 0; index < replicas; index++) {
+    const name = replicaName(index)
+    const { podIP } = (await store.get<Pod>(run, 'Pod', name)).status
+    // CoreDNS may have cached the address of a replaced pod.
+    await until(run, `the address of ${name}.raft`, 60, async () => {
+      const answer = await runKubectl(run, ['exec', 'cliente', '--', 'nslookup', '-type=a', `${name}.raft`])
+      return answer.split('\n').includes(`Address: ${podIP}`) || `nslookup does not give ${podIP}: ${answer}`
+    })
+  }
+  return "; nslookup gives each pod's address"
+}
 
 export const disruptiveChecks = (lab: Lab): readonly Check[] => {
   const ifReplicated = (check: Check) => skipUnless(lab.vars.replicas > 1, 'needs three replicas', check)

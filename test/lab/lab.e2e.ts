@@ -88,6 +88,7 @@ step('verify passes', async () => {
   const verified = await lab.run('verify')
   expect(verified.exit, 'exit status').toBe(0)
   expect(verified.events.filter(event => event.type === 'check.end' && event.passed).length).toBeGreaterThan(10)
+  expect.soft(JSON.stringify(verified.events)).not.toMatch(/checked as root|keeps an earlier image/)
   figure('memory of verify', (verified.end?.memoryBytes ?? 1e12) / 1e6, { atMost: 150 }, 'MB')
 })
 
@@ -159,7 +160,8 @@ step('a worker can be removed again', async () => {
 step('a student has tools on the nodes, a namespace that lasts, and ports in the background', async () => {
   const andamio = (name: string, ...args: readonly string[]) =>
     runScript(lab.within, sh`node playbooks/lib/cli.mjs ${name} --inventory ${lab.inventory} ${args}`)
-  const onNode = 'which vim nano less jq etcdctl && etcdutl version && sudo crictl ps && kubectl get nodes'
+  const onNode =
+    'which vim nano less jq wget nslookup nc k etcdctl && etcdutl version && sudo crictl ps && kubectl get nodes'
   expect.soft(await andamio('ssh', 'cp', '--', onNode).catch(String)).toMatch(/kube-apiserver.*worker1 +Ready/s)
 
   await andamio('kubectl', 'config', 'set-context', '--current', '--namespace=kube-system')

@@ -12,6 +12,7 @@ import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { buildsFor } from '../../kube/images/build.ts'
 import { imageContext } from '../../kube/images/context.ts'
 import { image, selectImageRegistry } from '../../kube/images/image.ts'
+import { runTool } from '../../kube/images/tool.ts'
 import type { RegistryReader } from '../../kube/registry/target.ts'
 import { CredentialsStore } from '../../kube/systems/credentials.ts'
 import { buildEnvironmentOf } from '../../lab/steps/sources/mirror.ts'
@@ -100,6 +101,15 @@ step('both run on a read-only root, and connect to each other', async () => {
   await waitForOutput(server, /registered at the broker/, 30)
   const files = await stat(join(folder, 'server/app/FileManagerDir'))
   expect([files.uid, files.gid], "owner of the server's folder").toEqual([10001, 10001])
+})
+
+step('both have a shell, and every tool starts', async () => {
+  const script = `for program in /usr/bin/*; do LD_TRACE_LOADED_OBJECTS=1 LD_WARN=1 LD_BIND_NOW=1 $program 2>&1; done |
+    grep -E 'not found|undefined'; whoami; tar -cz -C /app . | tar -tz | grep mjs`
+  for (const name of ['broker', 'server']) {
+    const args = ['--userspec=10001:10001', join(folder, name), '/bin/sh', '-c', script]
+    expect(await runTool('chroot', args, { timeoutSeconds: 60 })).toBe(`app\n./${name}.mjs\n`)
+  }
 })
 
 step('a wrong password pushes nothing, and is not printed', async () => {

@@ -21,10 +21,8 @@ export async function startBroker(options: BrokerOptions): Promise<Listening> {
     role: 'broker',
     name: hostname(),
     requests: 16,
-    admit: guest => {
-      authorize(guest, credentials, ['client', 'server'])
-      if (guest.hello?.role === 'client') log(`client connected from ${guest.peer}`)
-    },
+    // The servers log their clients. Here, those lines would bury the registrations.
+    admit: guest => authorize(guest, credentials, ['client', 'server']),
     answer: async (exchange, guest) => answer(exchange, guest, register, advertise, log),
     report: error => log(described(error)),
     left: guest => {

@@ -3,8 +3,12 @@ import { type Check, checks, expect } from '../../../engine/play/checks.ts'
 import { promptForLabName } from '../../../engine/play/confirm.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { sh } from '../../../engine/shell/sh.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
+import { pickControlPlane } from '../../../kube/api/cluster.ts'
+import { describeRootOnly, readAsLoginUser } from '../../../kube/checks/login-user.ts'
 import { nodesAndPods } from '../../../kube/checks/nodes.ts'
+import { outputOf } from '../../../kube/checks/scene.ts'
 import { nfsServer } from '../../../roles/nfs-server/role.ts'
 import { chosenSystems, withCheckContext, withDefaultIds } from '../../inventory/lab-systems.ts'
 import { findPodData } from '../../steps/storage/pod-data.ts'
@@ -18,12 +22,14 @@ export const nfsExportCheck: Check = {
   async look(run: Run): Promise<string> {
     const [host] = run.lab.groups.get('storage') ?? []
     expect(host !== undefined, 'the inventory has no storage host')
-    const answer = await listExports(run, host)
-    expect(answer.is === 'present', answer.is === 'unknown' ? answer.why : `${host} is not there`)
-    const path = run.view(host).varsOf(nfsServer).path
-    const clients = clientsOf(path, answer.state)
-    expect(clients !== undefined, `${path} is not exported; current exports: ${answer.state.trim() || 'nothing'}`)
     const view = run.view(host)
+    const controlPlane = pickControlPlane(run)
+    const server = view.lab.addressOf(host).value ?? host
+    const typed = await readAsLoginUser(run, controlPlane, sh`timeout 20 showmount --no-headers -e ${server}`)
+    const exports = typed ?? (await listExportsAsRoot(run, host))
+    const { path } = view.varsOf(nfsServer)
+    const clients = clientsOf(path, exports)
+    expect(clients !== undefined, `${path} is not exported; current exports: ${exports.trim() || 'nothing'}`)
     const nodes = (run.lab.groups.get('cluster') ?? []).map(node => {
       const address = view.lab.addressOf(node).value
       expect(address !== undefined, `the address of ${node} is not known`)
@@ -33,16 +39,16 @@ export const nfsExportCheck: Check = {
       JSON.stringify([...clients].sort()) === JSON.stringify([...nodes].sort()),
       `${path} is exported to ${clients.join(',')}, the nodes are ${nodes.join(',')}`,
     )
-    return `${host} exports ${path} to ${clients.join(',')}`
+    const note = typed === undefined ? describeRootOnly(run, controlPlane, 'showmount') : ''
+    return `${host} exports ${path} to ${clients.join(',')}${note}`
   },
 }
 
 /** NFS-Ganesha, used where the kernel NFS server is unavailable, shows an export only to its clients. */
-async function listExports(run: Run, host: string) {
-  const own = await run.reach().readOn(host, 'showmount --no-headers -e localhost')
+async function listExportsAsRoot(run: Run, host: string): Promise<string> {
+  const own = await outputOf(run, host, 'showmount --no-headers -e localhost')
   const [node] = run.lab.groups.get('cluster') ?? []
-  if (node === undefined || own.is !== 'present' || own.state.trim() !== '') return own
-  return run.reach().readOn(node, `showmount --no-headers -e ${host}`)
+  return node === undefined || own.trim() !== '' ? own : outputOf(run, node, `showmount --no-headers -e ${host}`)
 }
 
 /** Clients of an exported folder, from the output of showmount: one line per folder, `/path   client,client`. */

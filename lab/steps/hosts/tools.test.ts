@@ -19,14 +19,15 @@ vi.mock('../../../mirror/build-mirror.ts')
 const folder = useEmptyFolder()
 
 test.each([
-  ['cp', 'local', 'auto', false, 'vim settings crictl etcdctl kubeconfig'],
-  ['cp', 'local', 'auto', true, 'vim settings'],
+  ['cp', 'local', 'auto', false, 'vim showmount wget k settings crictl etcdctl kubeconfig'],
+  ['cp', 'local', 'auto', true, 'vim showmount wget k settings'],
   ['cp', 'local', 'never', false, ''],
-  ['nfs', 'ec2', 'auto', false, 'vim'],
+  ['nfs', 'ec2', 'auto', false, 'vim showmount access to the export'],
+  ['nfs', 'static', 'always', false, 'vim showmount'],
   ['worker', 'static', 'auto', false, ''],
-  ['worker', 'static', 'always', false, 'vim settings crictl'],
+  ['worker', 'static', 'always', false, 'vim showmount wget k settings crictl'],
 ] as const)('%s on %s with tools: %s and manualCluster: %s', (host, provider, tools, isManual, names) => {
-  const hosts = labOf(['cp', 'worker', 'nfs'], { 'control-plane': ['cp'], cluster: ['cp', 'worker'] })
+  const hosts = labOf(['cp', 'worker', 'nfs'], { 'control-plane': ['cp'], cluster: ['cp', 'worker'], storage: ['nfs'] })
   const lab = { ...hosts, provider, vars: { base: { tools } }, ...(isManual && { manualCluster: true as const }) }
   const chosen = chooseTools(partialRun({ lab, found: new Map() }), inventoryView(lab, host))
   expect(chosen.map(({ name }) => name.split(',')[0]).join(' ')).toBe(names)

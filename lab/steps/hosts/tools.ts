@@ -13,12 +13,17 @@ import { buildMirror } from '../../../mirror/build-mirror.ts'
 import { crictlProgram } from '../../../mirror/go-modules.ts'
 import { partFolder } from '../../../mirror/lab-parts.ts'
 import { base } from '../../../roles/base/role.ts'
+import { nfsServer } from '../../../roles/nfs-server/role.ts'
 import {
   crictl,
   editors,
   etcdTools,
+  exportGroup,
   kubeconfigs,
+  networkTools,
   nodeSettings,
+  shortKubectl,
+  showmount,
   skippedFile,
   type Tool,
   toolsInstalled,
@@ -63,19 +68,22 @@ export function chooseTools(run: Run, view: RoleView): readonly Tool[] {
   const { provider, source, manualCluster } = run.lab
   const { tools: mode } = view.varsOf(base)
   if (mode === 'never' || (mode === 'auto' && provider === 'static')) return []
-  const isEtcd = externalEtcdHostsOf(view.lab).includes(view.host)
-  if (!isEtcd && !view.groups.includes('cluster')) return [editors]
-  // The role node-tools has installed the programs, and the kubeconfig is part of the exercise.
-  if (manualCluster) return [editors, nodeSettings]
-  const isControlPlane = view.groups.includes(controlPlaneGroup)
   const found = run.found.get(view.host)
-  const accounts = new Set(['root', ...(found?.is === 'running' ? [found.endpoint.user] : [])])
+  const account = found?.is === 'running' ? found.endpoint.user : 'root'
+  const { uid } = view.varsOf(nfsServer)
+  const joinsExport = view.groups.includes('storage') && provider !== 'static' && uid !== 0
+  const common = [editors, showmount, ...(joinsExport ? [exportGroup(account, uid)] : [])]
+  const isEtcd = externalEtcdHostsOf(view.lab).includes(view.host)
+  if (!isEtcd && !view.groups.includes('cluster')) return common
+  const ofNodes = [...common, networkTools, shortKubectl, nodeSettings]
+  // The role node-tools has installed the programs, and the kubeconfig is part of the exercise.
+  if (manualCluster) return ofNodes
+  const isControlPlane = view.groups.includes(controlPlaneGroup)
   return [
-    editors,
-    nodeSettings,
+    ...ofNodes,
     source === 'mirror' ? crictl(() => provideCrictl(run)) : crictl(),
     ...(isControlPlane || isEtcd ? [etcdTools] : []),
-    ...(isControlPlane ? [kubeconfigs([...accounts])] : []),
+    ...(isControlPlane ? [kubeconfigs([...new Set(['root', account])])] : []),
   ]
 }
 

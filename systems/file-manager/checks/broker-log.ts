@@ -5,7 +5,7 @@ import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import type { FileManagerFixture } from './fixture.ts'
 import { namespace, podsOf } from './pods.ts'
 
-/** Lines of the broker's log to read from its start; each client adds one. */
+/** Lines of the broker's log to read from its start; up to 0.7.0, each client added one. */
 const maxLogLines = 100_000
 
 /** A7: the broker has logged that it listens, and that all servers are registered. */

@@ -40,7 +40,7 @@ export function demoScenes(fixture: FileManagerFixture): readonly Check[] {
     }),
     scene('S1-A4', 'On different workers', () => kubectl(`get pods ${podColumns}`)),
     scene('S1-A7', 'The broker knows the servers', () =>
-      // The log has a line for each client, which may be thousands.
+      // Up to 0.7.0, the broker logged each client.
       kubectl("logs deployment/broker-deployment | grep -v 'client connected' | tail -n 20"),
     ),
     scene('S1-A10', 'A client connects through any node', async () => {

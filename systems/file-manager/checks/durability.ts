@@ -2,9 +2,11 @@ import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Check, expect } from '../../../engine/play/checks.ts'
-import { quote } from '../../../engine/shell/quote.ts'
+import { sh } from '../../../engine/shell/sh.ts'
 import { until, writerOf } from '../../../kube/checks/cluster-reader.ts'
 import { canRestartHosts, rebootHosts, startHosts, stopHost, waitUntilLabReady } from '../../../kube/checks/hosts.ts'
+import { describeRootOnly, readAsLoginUser } from '../../../kube/checks/login-user.ts'
+import { outputOf } from '../../../kube/checks/scene.ts'
 import { expectClientSuccess, remoteFileNames } from './client.ts'
 import type { FileManagerFixture } from './fixture.ts'
 import { describePod, nodeOf, podRef, podsOf, readyPods } from './pods.ts'
@@ -83,14 +85,13 @@ export const onStorageHost = ({ run, files }: FileManagerFixture): Check => ({
   async look() {
     const { host, folder } = sharedStorageLocation(run)
     const paths = files.map(({ name }) => `${folder}/${name}`)
-    const checksums = await run.reach().readOn(host, `sha256sum -- ${paths.map(quote).join(' ')}`)
-    expect(checksums.is === 'present', checksums.is === 'unknown' ? checksums.why : `${host} does not exist`)
-    const expected = files.map(({ content }, index) => `${sha256(content)}  ${paths[index]}`)
-    expect(
-      checksums.state.trim() === expected.join('\n'),
-      `${host} has\n${checksums.state.trim()}\nand not\n${expected.join('\n')}`,
-    )
-    return `${host}: ${paths.join(', ')}`
+    // ls exits 1 if a client's partial file vanishes meanwhile.
+    const command = sh`ls -la ${folder} >/dev/null || [ $? = 1 ] && sha256sum -- ${paths}`
+    const typed = await readAsLoginUser(run, host, command)
+    const checksums = (typed ?? (await outputOf(run, host, command))).trim()
+    const expected = files.map(({ content }, index) => `${sha256(content)}  ${paths[index]}`).join('\n')
+    expect(checksums === expected, `${host} has\n${checksums}\nand not\n${expected}`)
+    return `${host}: ${paths.join(', ')}${typed === undefined ? describeRootOnly(run, host, 'ls') : ''}`
   },
 })
 

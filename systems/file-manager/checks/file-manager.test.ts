@@ -29,10 +29,10 @@ test('all checks run for the variant with shared storage, in order; others have 
 
 test('reports an NFS mount with its source and free space, and refuses any other', () => {
   const df = '10.55.0.6:/mnt/nfs-share   9.8G  1.2G  8.1G  13% /proc/77/root/app/FileManagerDir'
-  const nfs =
-    '640 632 0:58 /FileManagerDir /app/FileManagerDir rw,noatime - nfs4 10.55.0.6:/mnt/nfs-share rw,vers=4.1,hard'
+  const nfs = '10.55.0.6:/mnt/nfs-share on /app/FileManagerDir type nfs4 (rw,noatime,vers=4.1,hard)'
   expect(describeMount(`${nfs}\n${df}`)).toBe('10.55.0.6:/mnt/nfs-share by nfs4, 8.1G of 9.8G free')
-  const local = '640 632 98:0 /var/lib/kubelet/x /app/FileManagerDir rw,relatime - ext4 /dev/ubda rw'
+  expect(() => describeMount(nfs)).toThrow('df does not list /app/FileManagerDir')
+  const local = '/dev/ubda on /app/FileManagerDir type ext4 (rw,relatime)'
   expect(() => describeMount(`${local}\n${df}`)).toThrow('/app/FileManagerDir is ext4 /dev/ubda')
 })
 

@@ -2,12 +2,15 @@ import { type Check, expect } from '../../../engine/play/checks.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
 import { clusterOf, expectVolumeBound, until, writerOf } from '../../../kube/checks/cluster-reader.ts'
+import { runKubectl } from '../../../kube/checks/scene.ts'
+import { describeEarlierImage, hasEarlierImage } from '../../earlier-image.ts'
 import { readBrokerLog } from './broker-log.ts'
 import { connectToNamedServer, describeConnectionStats, listFileNames, startConnectionProbe } from './connections.ts'
 import type { FileManagerFixture } from './fixture.ts'
 import { describePod, namespace, podRef, podsOf, readyPods, restartsOf } from './pods.ts'
 import { findProcessScript, mountPath } from './storage.ts'
 
+const serverImage = 'file-manager/server'
 /** Seconds until a replacement is ready. */
 const limitSeconds = 180
 /** Seconds during which nodes may still forward to a deleted server. */
@@ -99,7 +102,8 @@ export const mounted = ({ run }: FileManagerFixture): Check => ({
     const pods = await podsOf(await clusterOf(run), 'server')
     expect(pods.length > 0, 'there are no servers')
     const mounts = await Promise.all(pods.map(async pod => `${describePod(pod)}: ${await mountOf(run, pod)}`))
-    return mounts.join(', ')
+    const isEarlier = pods.some(pod => hasEarlierImage(run, pod, serverImage))
+    return mounts.join(', ') + (isEarlier ? describeEarlierImage(run, 'df and mount') : '')
   },
 })
 
@@ -107,22 +111,29 @@ export const mounted = ({ run }: FileManagerFixture): Check => ({
  * Source and free space of the files, as a server's own processes see them; the check fails unless the mount is NFS.
  */
 async function mountOf(run: Run, pod: Pod): Promise<string> {
+  if (hasEarlierImage(run, pod, serverImage)) return describeMount(await readMountFromNode(run, pod))
+  const script = `mount | grep ' ${mountPath} '; df -h | grep ' ${mountPath}$' || :`
+  return describeMount(await runKubectl(run, ['exec', '-n', namespace, pod.metadata.name, '--', 'sh', '-c', script]))
+}
+
+async function readMountFromNode(run: Run, pod: Pod): Promise<string> {
   const node = pod.spec.nodeName
   expect(node !== undefined, `${pod.metadata.name} is on no node`)
-  const script = `${findProcessScript(pod)}grep ' ${mountPath} ' "$process/mountinfo" && df -hP "$process/root${mountPath}" | tail -n 1`
+  const script = `${findProcessScript(pod)}awk '$2 == "${mountPath}" { print $1, "on", $2, "type", $3 }' "$process/mounts" && df -hP "$process/root${mountPath}" | tail -n 1`
   const result = await run.reach().readOn(node, script)
   expect(
     result.is === 'present',
     `${describePod(pod)}: ${result.is === 'unknown' ? result.why : 'its host does not exist'}`,
   )
-  return describeMount(result.state)
+  return result.state
 }
 
-/** Parses a line of mountinfo(5) and one of df(1). */
+/** Parses a line of mount(8) and one of df(1). */
 export function describeMount(output: string): string {
   const [line = '', dfLine = ''] = output.split('\n')
-  const [, kind, source] = / - (\S+) (\S+) /.exec(line) ?? []
+  const [, source, kind] = /^(\S+) on \S+ type (\S+)/.exec(line) ?? []
   expect(kind === 'nfs4', `${mountPath} is ${kind ?? 'not mounted'} ${source ?? ''}`.trim())
-  const [, size = '?', , free = '?'] = dfLine.trim().split(/\s+/)
+  const [, size, , free] = dfLine.trim().split(/\s+/)
+  expect(free !== undefined, `df does not list ${mountPath}`)
   return `${source} by ${kind}, ${free} of ${size} free`
 }

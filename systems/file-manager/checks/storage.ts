@@ -16,7 +16,7 @@ export function sharedStorageLocation(run: Run): { readonly host: string; readon
 
 /**
  * Sets `$process` to the `/proc/<pid>` of a pod's process that has the files mounted; the script exits with 1 if there
- * is none. The images have no shell, so pods are inspected from their node.
+ * is none. This also works for images without a shell.
  */
 export const findProcessScript = (pod: Pod): string => {
   const uid = pod.metadata.uid ?? ''

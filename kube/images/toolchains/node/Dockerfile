@@ -1,4 +1,4 @@
-# The smallest root file system in which Node runs. The files in /out are added to the build context of the image.
+# A small root file system with Node and a shell. The files in /out are added to the build context of the image.
 FROM node:24-trixie-slim AS build
 COPY gather.sh /
 RUN sh /gather.sh /out/node
