@@ -23,12 +23,14 @@ import { checkipName, startCheckip } from '../support/ec2/checkip.ts'
 import { environmentAt } from '../support/ec2/client.ts'
 import { openCloud } from '../support/ec2/cloud.ts'
 import { freePlan } from '../support/ec2/faults.ts'
+import { readDemonstration, typePart } from '../support/file-manager-lab/demonstration.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
 import { homeIn, Laptop } from '../support/laptop.ts'
 import { countMispredicted, laptopSteps } from '../support/laptop-steps.ts'
 import { figure, say } from '../support/log.ts'
 import { leftOfLab } from '../support/machine-state.ts'
 import { changedIds, type PlaybookResult } from '../support/run-playbook.ts'
+import { openTerminal } from '../support/terminal.ts'
 
 const { values: options } = parseArgs({
   options: {
@@ -65,6 +67,7 @@ await writeFile(join(folder, 'ca.crt'), `${cloud.upstream.ca}\n${checkip.ca}`)
 const laptop = await Laptop.create({
   folder: join(folder, 'laptop'),
   platform: 'darwin/arm64',
+  programs: ['cat', 'mkdir'],
   within: cloud.internet.asOperator,
   env: { ...environmentAt(cloud.proxy.url), NODE_EXTRA_CA_CERTS: join(folder, 'ca.crt') },
   etc: {
@@ -107,6 +110,21 @@ step('up builds the lab', async () => {
   const open = await Promise.all([22, 6443, 32002].map(port => cloud.internet.reaches(address, port)))
   expect(open, 'reachable from the laptop: SSH, API, NodePort').toEqual([true, isOpen, isOpen])
   expect((await accountState(cloud.account)).hosts, 'hosts').toEqual(Object.keys(hosts).sort())
+})
+
+step('A1 to A17 of the demonstration work as they are typed', async () => {
+  const parts = readDemonstration()
+  const terminal = await openTerminal([laptop.enter])
+  try {
+    for (const part of parts.slice(
+      0,
+      parts.findIndex(({ name }) => name === 'A18'),
+    ))
+      await typePart(terminal, part, 'andamio env --inventory ec2')
+    await terminal.type('andamio forward --stop')
+  } finally {
+    await terminal.close()
+  }
 })
 
 step('the client uploads and downloads', async () => {
