@@ -8,6 +8,8 @@ export const defaultInventory = 'local'
 /** Options of a command that select the lab and a part of it. */
 export interface LabSelection {
   readonly inventory?: string | undefined
+  /** A command that is typed in this folder and this terminal selects the inventory without being told. */
+  readonly isImplied?: boolean | undefined
   readonly limit?: string | undefined
   readonly only?: string | undefined
   readonly skip?: string | undefined
@@ -21,7 +23,7 @@ export interface LabSelection {
 export function flagsOf(options: LabSelection): string[] {
   const { inventory, limit, only, skip, var: variables = [], source, takeOver = [], pruneData } = options
   return [
-    ...(inventory === undefined ? [] : ['--inventory', inventory]),
+    ...(inventory === undefined || options.isImplied ? [] : ['--inventory', inventory]),
     ...(limit === undefined ? [] : ['--limit', limit]),
     ...(only === undefined ? [] : ['--only', only]),
     ...(skip === undefined ? [] : ['--skip', skip]),
@@ -62,7 +64,7 @@ export function adviseRestore(
   const backup = (lost === 'volumes' && lab.backup?.withVolumes) || lab.backup
   const flags = [...(backup?.key ? ['--key', backup.key] : []), ...(lost === 'objects' ? ['--no-volumes'] : [])]
   const command = commandFor(
-    { asked: { inventory: lab.asked?.inventory } },
+    { asked: { inventory: lab.asked?.inventory, isImplied: lab.asked?.isImplied } },
     'restore',
     backup?.file ?? 'FILE',
     ...flags,

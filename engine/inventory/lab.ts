@@ -51,7 +51,12 @@ export interface LabHosts {
   /** Path of the inventory, relative to the working folder, for messages. */
   readonly file: string
   /** `--inventory` and `--source` from the command line; undefined if neither was given. */
-  readonly asked?: { readonly inventory: string | undefined; readonly source?: 'mirror' | 'upstream' | undefined }
+  readonly asked?: {
+    readonly inventory: string | undefined
+    /** See `LabSelection`. */
+    readonly isImplied?: boolean | undefined
+    readonly source?: 'mirror' | 'upstream' | undefined
+  }
   readonly provider: 'local' | 'static' | 'ec2' | 'vagrant' | 'multipass' | 'docker'
   /** The provider's own settings, validated by its schema. */
   readonly settings: Readonly<Record<string, Json>>

@@ -25,6 +25,11 @@ export function suggest(run: Sender, command: string, purpose: string, rank = 0)
   send(run, 'info', `\`${command}\` ${purpose}`, { kind: 'next', key: command, rank, purpose })
 }
 
+/** After a failure: offers a command that takes the lab back to an earlier state. */
+export function offerRecovery(run: Sender, command: string, purpose: string): void {
+  send(run, 'info', `${purpose}: ${command}`, { kind: 'recovery', key: command, purpose })
+}
+
 /** Like `run.remind`, for a warning that a later step may replace or resolve. */
 export function warnAtEnd(run: Sender, key: string, text: string): void {
   send(run, 'warning', text, { kind: 'warning', key })

@@ -17,6 +17,7 @@ import {
 import { refuseDrainOfAll, refuseSharedFetch, refuseUnknownHosts } from './across-hosts.ts'
 import { HostAroundHooks } from './around-hooks.ts'
 import { declarationsOn } from './declarations.ts'
+import { assignFolds } from './folds.ts'
 import { declaredAt, PlaybookError, playbookFailure, reportRoleWarnings } from './playbook-error.ts'
 import type { PrefetchedState } from './read-ahead.ts'
 import type { AnyRole } from './role.ts'
@@ -35,7 +36,7 @@ export async function playRoles(
   roles: readonly AnyRole[],
   options?: ListOptions,
 ): Promise<void> {
-  await playList(run, play, target, isHost, () => evaluateRoles(run, target, roles), options)
+  await playList(run, play, target, isHost, () => evaluateRoles(run, target, roles), { ...options, roles })
 }
 
 /** Reads the state of the roles' resources on one target. */
@@ -58,6 +59,8 @@ const sourcesOf = async (run: Run, target: string, isHost: boolean): Promise<Pro
 })
 
 interface ListOptions {
+  /** The roles that have declared the list. */
+  readonly roles?: readonly AnyRole[]
   /** The list is the `before` or `afterwards` of another host's `around`, so a saved plan need not contain it. */
   readonly surrounds?: boolean
   /** Whether several hosts play this role, without `serial`. */
@@ -73,7 +76,7 @@ export async function playList(
   target: string,
   isHost: boolean,
   makeList: () => Promise<readonly RoleResource[]>,
-  { surrounds = false, isUnbatched, awaitTurn }: ListOptions = {},
+  { roles = [], surrounds = false, isUnbatched, awaitTurn }: ListOptions = {},
 ): Promise<void> {
   if (run.signal.aborted) return
   let current: { readonly resource: AnyResource; readonly since: number } | undefined
@@ -99,6 +102,7 @@ export async function playList(
     for (const { resource, role } of prefetched?.wanted ?? prepareList(run, target, await makeList()))
       roleOf.set(resource, role)
     const list = [...roleOf.keys()]
+    const folds = assignFolds(run.foldRule, target, roleOf, roles)
     reportRoleWarnings(run)
     validateFreshAfter(list)
     for (const [resource, role] of roleOf) validateResource(resource, role)
@@ -194,12 +198,14 @@ export async function playList(
           const { failure } = verdict
           const isUnknownOnNewHost = verdict.outcome === 'unknown' && run.found.get(target)?.is === 'absent'
           const parent = parentOf.get(resource)
+          const fold = folds.get(resource)
           run.emit({
             type: 'resource.end',
             ...eventFields(resource, roleOf.get(resource) ?? ''),
             seconds,
             ...verdict,
             ...printed,
+            ...(fold && { fold }),
             ...(isUnknownOnNewHost && { desired: listDesired(resource) }),
             ...(ignored && { ignored: locate(ignored, target, resource) }),
             ...(parent && { within: `${parent.kind} ${parent.id}` }),

@@ -8,6 +8,7 @@ import type { Provider, ProviderContext } from '../provider/provider.ts'
 import type { Emit, Event, Failure, HostCount, Reporter, RunEnd } from '../report/events.ts'
 import { redactKeepingControls } from '../shell/redact.ts'
 import { cacheFolder, stateFolder } from './folders.ts'
+import type { FoldRule } from './folds.ts'
 import { orderReminders, sharedTarget } from './hosts.ts'
 import { type InterruptSources, type Interrupts, listenForInterrupts } from './interrupts.ts'
 import { describeHolder, findLockHolder, type Holder, type LabLock, lockLab, throwIfLocked } from './lab-lock.ts'
@@ -30,6 +31,10 @@ interface Playbook {
    * be made do not count.
    */
   readonly tells?: 'drift' | 'findings' | undefined
+  /** Called once the hosts have been found, before any is created. */
+  readonly foldRuleFor?: (run: Run) => FoldRule
+  /** Called if a host or a step has failed, to name the ways back to a working lab. */
+  readonly adviseRecovery?: (run: Run) => Promise<void>
 }
 
 /** The lab that an inventory refers to; several labs may have the same name. */
@@ -81,6 +86,9 @@ export interface PlaybookContext extends InterruptSources {
 
 /** Exit statuses after which the same command resumes, if anything was begun. */
 const resumable: readonly ExitCode[] = [exitCode.failed, exitCode.unreachable, exitCode.locked]
+
+/** Exit statuses that may mean a damaged lab. */
+const broken: readonly ExitCode[] = [exitCode.failed, exitCode.unreachable, exitCode.hostKeyRefused]
 
 /** Performs a playbook's steps and sends all events to its reporters. Returns the exit status. */
 export async function perform(playbook: Playbook, context: PlaybookContext): Promise<ExitCode> {
@@ -198,6 +206,7 @@ class Execution {
     // A playbook that reports findings lists a name conflict as a finding instead.
     if (this.#needsLab && tells !== 'findings') await run.refuseNameConflict()
     await run.find()
+    run.foldRule = this.#playbook.foldRuleFor?.(run)
     requireExcludedHostsRunning(run, steps)
     if (this.#locks) await located.claim?.(run.provider)
     if (this.#locks && build) void this.#endIfHostDies(run)
@@ -219,6 +228,7 @@ class Execution {
     const exit = this.#hasLostHost ? exitCode.unreachable : result
     await this.#run?.lease?.release()
     this.#remind(exit)
+    if (this.#run && broken.includes(exit)) await this.#playbook.adviseRecovery?.(this.#run).catch(() => undefined)
     await this.#run?.close()
     if (this.#temporaryFolder) await rm(this.#temporaryFolder, { recursive: true, force: true })
     await this.#lock?.release()

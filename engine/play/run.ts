@@ -14,6 +14,7 @@ import { addRoleWarning } from '../resources/call-site.ts'
 import { didYouMean } from '../suggest.ts'
 import { addressesFact, defineFact, type Fact, hostFact, osFact } from './fact.ts'
 import { type FirstBoot, factsAfterFirstBoot } from './first-boot.ts'
+import type { FoldRule } from './folds.ts'
 import { SharedValues } from './host-values.ts'
 import { leaseFor } from './lab-lease.ts'
 import type { Holder } from './lab-lock.ts'
@@ -82,6 +83,7 @@ export class Run implements RunCore {
   skippedLocal: string | undefined
   /** In check mode: whether a `fetchFile` may have changed its copy, and in which play. */
   skippedFetch: 'this play' | 'earlier play' | undefined
+  foldRule: FoldRule | undefined
   /** The playbook that is performed. */
   playbook: {
     readonly steps: readonly { readonly rolesOn?: ((run: Run, target: string) => readonly AnyRole[]) | undefined }[]

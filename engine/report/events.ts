@@ -79,10 +79,18 @@ export type ClosingEntry = { readonly key: string; readonly rank?: number } & (
   | { readonly kind: 'outcome' | 'summary' | 'warning' }
   /** Withdraws the warning of this key. */
   | { readonly kind: 'resolved' }
-  /** The key is the command. */
-  | { readonly kind: 'next'; readonly purpose: string }
+  /** The key is the command. `next` follows a success, `recovery` a failure. */
+  | { readonly kind: 'next' | 'recovery'; readonly purpose: string }
   | { readonly kind: 'blocker'; readonly failure: Failure }
 )
+
+/** Resources of one target that the output for people shows as one line: a bundled role on a new host. */
+export interface Fold {
+  readonly name: string
+  readonly summary: string
+  /** How many resources it has on this target. */
+  readonly size: number
+}
 
 export interface HostCount {
   ok: number
@@ -155,6 +163,7 @@ export type ResourceEnd = Stamped<
     output?: string
     /** The host continues after this failure, and the run fails at its end. */
     goesOn?: true
+    fold?: Fold
   }
 >
 /** A long wait. Sent at its beginning and whenever `detail` changes. */
@@ -198,6 +207,8 @@ export type Notice = Stamped<
     loss?: HostLoss
     /** With `loss`, for a lab that can have backups. */
     newestBackup?: NewestBackup
+    /** With `loss`: the user has seen it at a prompt, and accepted it. */
+    confirmed?: true
   }
 >
 /** A notice before it is sent. */

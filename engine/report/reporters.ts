@@ -12,6 +12,8 @@ interface ReportOptions {
   readonly verbose: boolean
   readonly diff: boolean
   readonly profile: boolean
+  /** False leaves out the PLAY RECAP, and plays without changes. */
+  readonly recap?: boolean
   readonly junit?: string
   readonly html?: string
   /** Report differences as drift, with the command that removes them. */

@@ -27,6 +27,11 @@ interface Options {
   readonly writes?: boolean | undefined
 }
 
+type SystemResource = AnyResource & { readonly system?: string | undefined }
+
+/** The system or app whose objects a resource applies or awaits. */
+export const systemOf = ({ system }: SystemResource): string | undefined => system
+
 /** For `status`: the objects that could be read, and the mistakes of the others. */
 export const declaredObjects = (catalog: Catalog): readonly AnyResource[] => [
   ...catalog.objects.map(declared => resourceOf(declared, catalog)),
@@ -52,18 +57,19 @@ export function manifestResources(
   const names = new Set<string>()
   const freeCapacity = async (on: ClusterWriter) => prune && pruneWorkloads(on, catalog, prune)
   const unblock = (on: ClusterWriter) => rebindVolumes(on, catalog)
-  const resources = orderSteps(catalog).flatMap((step): readonly AnyResource[] => {
+  const resources = orderSteps(catalog).flatMap((step): readonly SystemResource[] => {
     if ('apply' in step)
-      return included.has(step.apply) ? [{ ...resourceOf(step.apply, catalog, writes), batch: step.batch }] : []
+      return included.has(step.apply)
+        ? [{ ...resourceOf(step.apply, catalog, writes), batch: step.batch, system: step.apply.bundle.system }]
+        : []
     const { name, bundle, objects } = step.wait
     const awaited = objects.filter(declared => isSelected(declared) && isAwaited(declared.object))
     if (awaited.length === 0 || readySeconds === undefined) return []
     // Two systems may have folders of the same name.
     const id = names.has(name) ? `${bundle.system}/${name}` : name
     names.add(id)
-    return [
-      manifestReady(id, awaited, { inventory: catalog.inventory, limitSeconds: readySeconds, freeCapacity, unblock }),
-    ]
+    const waiting = { inventory: catalog.inventory, limitSeconds: readySeconds, freeCapacity, unblock }
+    return [{ ...manifestReady(id, awaited, waiting), system: bundle.system }]
   })
   return prune ? [...resources, manifestsPruned(catalog, prune)] : resources
 }

@@ -1,0 +1,43 @@
+// The way back for a lab that `up` cannot repair: its newest checkpoint and its newest backup.
+import { exitCode } from '../../../engine/errors.ts'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { offerRecovery } from '../../../engine/play/closing.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { hasHosts } from '../../../engine/play/run-parts.ts'
+import { CheckpointStore } from '../../state/checkpoint-store/store.ts'
+import { describeAge } from '../backup/history.ts'
+
+/** For a run that has failed. Both commands list what they would lose, and ask first. */
+export async function adviseRecovery(run: Run): Promise<void> {
+  if (!mayBeDamaged(run)) return
+  const checkpoint = findNewestCheckpoint(run.stateFolder)
+  if (checkpoint) {
+    const revert = commandFor(run.lab, 'checkpoint', 'revert', checkpoint.name)
+    offerRecovery(run, revert, `newest checkpoint: ${describeAge(Date.now() - checkpoint.time)}`)
+  }
+  // The advice must not hide the failure itself.
+  const backup = await run.gate.newestBackup().catch(() => undefined)
+  if (!backup?.file) return
+  const restore = commandFor(run.lab, 'restore', backup.file, ...(backup.key ? ['--key', backup.key] : []))
+  offerRecovery(run, restore, `newest backup: ${backup.summary}`)
+}
+
+/** An image that does not build, or a manifest that is refused, is corrected in its file. */
+function mayBeDamaged(run: Run): boolean {
+  if (!hasHosts(run) || run.heldBy || run.gate.isRestoring) return false
+  if (run.failures.size === 0) return [...run.found.values()].some(({ is }) => is === 'running')
+  return [...run.failures].some(([target, exit]) => run.found.has(target) || exit === exitCode.unreachable)
+}
+
+function findNewestCheckpoint(stateFolder: string): { readonly name: string; readonly time: number } | undefined {
+  const store = new CheckpointStore(stateFolder)
+  const usable = store.names.flatMap(name => {
+    try {
+      return { name, time: Date.parse(store.read(name).time) }
+    } catch {
+      // `checkpoint list` says what is wrong with it.
+      return []
+    }
+  })
+  return usable.sort((one, other) => other.time - one.time)[0]
+}
