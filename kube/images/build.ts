@@ -32,6 +32,8 @@ export interface BuildEnvironment {
   readonly registries?: PullOptions['registries']
   /** Without it, Go programs need an installed Go. */
   readonly go?: GoToolchainSource
+  /** Puts the makers' build of the image's program into the build context. False if the program must be compiled. */
+  readonly addReleasedProgram?: (context: ImageContext, into: string) => Promise<boolean>
   readonly emit?: Emit
   readonly signal?: AbortSignal
 }
@@ -160,7 +162,8 @@ export async function findBuilder(candidates: readonly Builder[] = builders): Pr
 async function prepareContext(context: ImageContext, into: string, environment: BuildEnvironment): Promise<void> {
   const { program, platform } = context
   await copyContext(context, into)
-  await program?.build(context, into, environment.go, environment.emit)
+  const isReleased = await environment.addReleasedProgram?.(context, into)
+  if (!isReleased) await program?.build(context, into, environment.go, environment.emit)
   if (program?.runtime)
     await withBuiltImage(buildContext(program.runtime, platform), image => unpack(image, into), environment)
   // A layer contains file times: the same sources must give the same layer tomorrow.
