@@ -41,7 +41,9 @@ const isCommon = ([term, meaning]: Row): boolean =>
 function describeCommand(name: string): readonly string[] {
   const help = readHelp(name)
   const [usage = '', summary] = help.split('\n\n')
-  const options = rowsOf(help, 'Options').filter(([flags]) => flags !== '-h, --help')
+  const options = [...rowsOf(help, 'Options'), ...rowsOf(help, 'More options')].filter(
+    ([flags]) => flags !== '-h, --help',
+  )
   const shared = options.filter(isCommon).map(([flags]) => `\`${/--\S+/.exec(flags)}\``)
   const exits = rowsOf(help, 'Exit codes').map(([status]) => status)
   return [

@@ -3,7 +3,7 @@ import { exitCode } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { helpFooter } from '../engine/play/help-footer.mjs'
 import { parsedOrThrow } from '../engine/play/options.ts'
-import { quietly, readArguments } from '../engine/play/read-arguments.mjs'
+import { acceptDryRun, quietly, readArguments } from '../engine/play/read-arguments.mjs'
 import { describeCommand } from '../lab/program/commands.mjs'
 import { reportErrors } from '../lab/program/playbook.ts'
 import type { CommandName } from '../lab/program/words.ts'
@@ -20,7 +20,7 @@ export const runScript = (
   work: () => Promise<number>,
 ): Promise<number> =>
   reportErrors(async () => {
-    const read = readArguments(command, args)
+    const read = readArguments(acceptDryRun(command), args)
     if ('help' in read) {
       process.stdout.write(read.help + helpFooter(command.name(), about))
       return exitCode.done

@@ -1,7 +1,9 @@
 // @ts-check
+import { readdirSync } from 'node:fs'
+
 /**
  * A flag as commander writes it: `-i, --inventory <name|path>`.
- * @typedef {{ readonly flags: string, readonly help: string }} Flag
+ * @typedef {{ readonly flags: string, readonly help: string, readonly repeats?: boolean }} Flag
  */
 
 /** @typedef {keyof typeof sharedFlags} SharedFlag */
@@ -44,6 +46,9 @@ export const sharedFlags = /** @type {const} */ ({
     help: 'log every script that runs on hosts, one line of JSON each (docs/reference/output.md)',
   },
 })
+
+export const listBuiltinInventories = () =>
+  readdirSync(new URL('../../inventory', import.meta.url)).flatMap(file => /^(.+)\.yaml$/.exec(file)?.[1] ?? [])
 
 /** Meaning of the exit statuses, in every playbook that can end with them. */
 export const exitMeanings = /** @type {const} */ ({

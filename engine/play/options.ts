@@ -11,6 +11,12 @@ export interface Options {
   readonly inventory: string
   /** Nothing has selected an inventory, so suggested commands need not name it. */
   readonly isDefaultInventory?: boolean
+  /** A command in this folder selects this inventory without `--inventory`, with and without `ANDAMIO_INVENTORY`. */
+  readonly isImpliedInventory?: boolean
+  /** `ANDAMIO_INVENTORY` has selected the inventory. */
+  readonly isFromVariable?: boolean
+  /** The inventory was chosen by what this machine can run, now or by an earlier `env`. */
+  readonly isMachineDefault?: boolean
   /** A project's inventory in this folder or above it, which a command without `--inventory` does not use. */
   readonly ignoredInventory?: string | undefined
   readonly limit?: string
@@ -48,6 +54,8 @@ export interface Options {
   readonly extra: Readonly<Record<string, string | boolean>>
   /** Those flags of `extra` that take a value. */
   readonly values: Readonly<Record<string, string>>
+  /** The values of the playbook's own flags that may be repeated. */
+  readonly lists?: Readonly<Record<string, readonly string[]>>
 }
 
 const DEFAULT_FORKS = 10
@@ -59,7 +67,9 @@ const DEFAULT_FORKS = 10
 export function optionsOf(playbook: string, read: Read, about: OptionsFor): Options {
   const { values, args } = parsedOrThrow(read, calledAs(playbook))
   const own = new Set((about.extraOptions ?? []).map(({ flags }) => new Option(flags).attributeName()))
-  const extra = Object.entries(values).filter(([name]) => own.has(name)) as [string, string | boolean][]
+  const given = Object.entries(values).filter(([name]) => own.has(name))
+  const lists = given.filter((each): each is [string, string[]] => Array.isArray(each[1]))
+  const extra = given.filter(([, value]) => !Array.isArray(value)) as [string, string | boolean][]
   const shared = Object.fromEntries(Object.entries(values).filter(([name]) => !own.has(name)))
   refuseContradictions(shared)
   return {
@@ -81,6 +91,7 @@ export function optionsOf(playbook: string, read: Read, about: OptionsFor): Opti
     rest: args.slice(about.args?.length ?? 0),
     extra: Object.fromEntries(extra),
     values: Object.fromEntries(extra.filter((each): each is [string, string] => typeof each[1] === 'string')),
+    ...(lists.length > 0 && { lists: Object.fromEntries(lists) }),
   }
 }
 

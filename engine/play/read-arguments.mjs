@@ -1,7 +1,8 @@
 // @ts-check
 // Plain JavaScript, because `--help` runs before TypeScript is loaded; on Node 20 loading takes longer than the rest of
 // `--help`.
-import { CommanderError } from 'commander'
+import { CommanderError, Option } from 'commander'
+import { listBuiltinInventories } from './option-list.mjs'
 
 /** @import { Command } from 'commander' */
 
@@ -26,6 +27,15 @@ export function quietly(command) {
     .configureHelp({ helpWidth: helpWidth(), minWidthToWrap: 10 })
 }
 
+/**
+ * Lets `--dry-run` mean `--check`, if the command has only the latter.
+ * @param {Command} command
+ */
+export function acceptDryRun(command) {
+  if (!hasFlag(command, '--check') || hasFlag(command, '--dry-run')) return command
+  return command.addOption(new Option('--dry-run').implies({ check: true }).hideHelp())
+}
+
 /** Number of columns for a program's help. */
 export const helpWidth = () => Math.min(process.stdout.columns || maxColumns, maxColumns)
 
@@ -43,12 +53,48 @@ export function readArguments(command, argv) {
     if (!(error instanceof CommanderError)) throw error
     if (error.code === 'commander.helpDisplayed') return { help: command.helpInformation() }
     const [refused = '', hint] = error.message.replace(/^error: /, '').split('\n')
-    const inventory = argv.find(word => /\.ya?ml$/.test(word))
-    if (error.code === 'commander.excessArguments' && inventory !== undefined)
-      return { refused, next: `did you mean --inventory ${inventory}?` }
+    const meant =
+      error.code === 'commander.excessArguments' ? guessOmittedFlag(command) : translateFlag(command, refused)
+    if (meant) return { refused, next: `did you mean ${meant}?` }
     return { refused, next: hint === undefined ? `${command.name()} --help shows what there is` : sentence(hint) }
   }
 }
+
+/**
+ * For `up ec2`, and for Vagrant's habit of naming a host: `stop worker1`.
+ * @param {Command} command
+ */
+function guessOmittedFlag(command) {
+  const inventory = command.args.find(word => /\.ya?ml$/.test(word) || listBuiltinInventories().includes(word))
+  if (inventory !== undefined && hasFlag(command, '--inventory')) return `--inventory ${inventory}`
+  const areHosts = command.args.every(word => /^(cp|nfs|workers|[a-z-]+\d+)$/.test(word))
+  return areHosts && hasFlag(command, '--limit') ? `--limit ${command.args.join(',')}` : undefined
+}
+
+/** Our flags, with what other provisioning tools call them. */
+const foreignFlags = {
+  '--check': ['--dry-run', '--dryrun', '--dry', '--noop'],
+  '--inventory': ['--provider', '--driver', '--name', '--lab', '--config'],
+  '--yes': ['--auto-approve', '-auto-approve', '--force'],
+  '--only': ['--tags'],
+  '--skip': ['--skip-tags'],
+  '--var': ['--extra-vars', '-e', '--set'],
+}
+
+/**
+ * @param {Command} command
+ * @param {string} message commander's
+ */
+function translateFlag(command, message) {
+  const [, given = ''] = /^unknown option '([^'=]+)/.exec(message) ?? []
+  return Object.entries(foreignFlags).find(([ours, theirs]) => theirs.includes(given) && hasFlag(command, ours))?.[0]
+}
+
+/**
+ * @param {Command} command
+ * @param {string} flag
+ */
+const hasFlag = ({ options }, flag) => options.some(({ long }) => long === flag)
 
 /**
  * Returns the arguments after the program's own file, whether zx or node runs it.

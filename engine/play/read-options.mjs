@@ -1,11 +1,10 @@
 // @ts-check
 // Plain JavaScript: see read-arguments.mjs.
-import { readdirSync } from 'node:fs'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { calledAs } from '../inventory/called-as.mjs'
 import { helpFooter } from './help-footer.mjs'
-import { sharedFlags } from './option-list.mjs'
-import { quietly, readArguments } from './read-arguments.mjs'
+import { listBuiltinInventories, sharedFlags } from './option-list.mjs'
+import { acceptDryRun, quietly, readArguments } from './read-arguments.mjs'
 
 /** @import { SharedFlag } from './option-list.mjs' */
 /** @import { OptionsFor } from './options.ts' */
@@ -45,15 +44,22 @@ function commandFor(called, { summary, uses, extraOptions, args, rest }) {
   const command = quietly(new Command(called).description(summary))
   for (const { name, help, required = true } of args ?? []) command.argument(required ? `<${name}>` : `[${name}]`, help)
   if (rest) command.argument(`[${rest.name}...]`, rest.help)
-  for (const { flags, help } of extraOptions ?? []) command.addOption(valued(new Option(flags, help)))
-  const own = command.options.map(option => option.long)
-  for (const name of uses ?? /** @type {SharedFlag[]} */ (Object.keys(sharedFlags))) {
-    const option = optionFor(name)
+  const own = (extraOptions ?? []).map(({ flags, help, repeats }) =>
+    (repeats ? repeatable : valued)(new Option(flags, help)),
+  )
+  const shared = (uses ?? /** @type {SharedFlag[]} */ (Object.keys(sharedFlags)))
+    .map(optionFor)
     // An own flag of the playbook wins over a shared one of that name.
-    if (!own.includes(option.long)) command.addOption(option)
-  }
-  return command
+    .filter(({ long }) => !own.some(option => option.long === long))
+  const first = everydayFlags.flatMap(flag => shared.filter(({ long }) => long === flag))
+  const others = shared.filter(option => !first.includes(option))
+  for (const option of [...first, ...own]) command.addOption(option)
+  for (const option of others) command.addOption(others.length > 2 ? option.helpGroup('More options:') : option)
+  return shared.some(({ long }) => long === '--check') ? acceptDryRun(command) : command
 }
+
+/** The help begins with these, and goes on with the playbook's own flags. */
+const everydayFlags = ['--inventory', '--check', '--diff', '--yes', '--limit', '--verbose']
 
 /** @param {SharedFlag} name */
 function optionFor(name) {
@@ -64,17 +70,17 @@ function optionFor(name) {
     option.argParser((value, /** @type {string | undefined} */ before) =>
       [before, notEmpty(value)].filter(Boolean).join(','),
     )
-  if (name === 'takeOver' || name === 'var')
-    option.argParser((value, /** @type {string[] | undefined} */ before) => [...(before ?? []), notEmpty(value)])
+  if (name === 'takeOver' || name === 'var') repeatable(option)
   if (name === 'forks') option.argParser(forks)
   return option
 }
 
-function describeInventories() {
-  const files = readdirSync(new URL('../../inventory', import.meta.url))
-  const names = files.flatMap(file => /^(.+)\.yaml$/.exec(file)?.[1] ?? [])
-  return `${names.join(', ')}; default: ./andamio.yaml, else docker or local`
-}
+const describeInventories = () =>
+  `${listBuiltinInventories().join(', ')}; default: $ANDAMIO_INVENTORY, ./andamio.yaml, else docker or local`
+
+/** @param {Option} option */
+const repeatable = option =>
+  option.argParser((value, /** @type {string[] | undefined} */ before) => [...(before ?? []), notEmpty(value)])
 
 /** @param {Option} option */
 const valued = option => (option.required ? option.argParser(notEmpty) : option)

@@ -32,7 +32,9 @@ const part = (help: string, name: string): string[] => {
 }
 
 export function parseHelp(help: string): Program {
-  const options = part(help, 'Options').flatMap(line => /^ {2}(-.*?)(?: {2,}|$)/.exec(line)?.[1] ?? [])
+  const options = [...part(help, 'Options'), ...part(help, 'More options')].flatMap(
+    line => /^ {2}(-.*?)(?: {2,}|$)/.exec(line)?.[1] ?? [],
+  )
   const exits = part(help, 'Exit codes').flatMap(line => /^ +(\d+) {2}/.exec(line)?.[1] ?? [])
   return { args: /\[options\] ?(.*)/.exec(help)?.[1] ?? '', options, exits: exits.map(Number) }
 }
