@@ -1,8 +1,12 @@
 import { afterAll, expect, vi } from 'vitest'
+import { leaveTerminalLab } from './kube/terminal.ts'
 
 // Test files share processes, because starting a process takes longer than running most files. Resetting the modules
 // keeps module state, such as revealed secrets and cached reads, from leaking between files.
 vi.resetModules()
+
+// No test reaches the lab that `andamio env` has given this terminal.
+leaveTerminalLab()
 
 // No test asks a metadata address for credentials or for defaults, wherever it runs: AWS's client does so by itself.
 process.env.AWS_EC2_METADATA_DISABLED = 'true'

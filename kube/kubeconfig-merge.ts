@@ -11,6 +11,7 @@ import { AndamioError, usageError } from '../engine/errors.ts'
 import { writePrivateFile } from '../engine/pki/authority.ts'
 import { isRoot } from '../engine/process/identity.ts'
 import { readJson } from '../engine/state/atomic.ts'
+import { ownKubeconfig } from './terminal.ts'
 
 const entries = z.array(z.looseObject({ name: z.string() })).nullish()
 const contexts = z.object({
@@ -126,9 +127,9 @@ export class MergedContext {
   }
 }
 
-/** The files that kubectl merges. */
+/** The files that kubectl merges in a terminal without `andamio env`. */
 function searchPath(): readonly string[] {
-  const paths = (process.env.KUBECONFIG ?? '').split(delimiter).filter(Boolean)
+  const paths = (ownKubeconfig() ?? '').split(delimiter).filter(Boolean)
   return paths.length > 0 ? paths.map(path => resolve(path)) : [join(homedir(), '.kube/config')]
 }
 

@@ -1,14 +1,29 @@
-// `andamio kubectl` gives kubectl two kubeconfigs to merge: the user's settings, which last, and the lab's address and
-// credentials, which are written for each call (docs/adr/0037-kubectl-keeps-its-settings.md).
-import { existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
+// kubectl gets two kubeconfigs to merge: the user's settings, which last, and the lab's address and
+// credentials, which andamio writes (docs/adr/0037-kubectl-keeps-its-settings.md).
+import { chmodSync, existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { isIPv6 } from 'node:net'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
+import { commandFor, type LabSelection } from '../engine/inventory/command-for.ts'
 import { writePrivateFile } from '../engine/pki/authority.ts'
+import type { SocketAddress } from '../engine/play/ports.ts'
+import { writeFileAtomically } from '../engine/state/atomic.ts'
 
 interface Settings {
   readonly contexts?: readonly { readonly name: string; readonly context?: object }[] | null
   readonly 'current-context'?: string
 }
+
+/** An API server as this machine reaches it, with the administrator's credentials in PEM. */
+export interface ApiAccess extends SocketAddress {
+  readonly servername: string
+  readonly ca: string
+  readonly cert: string
+  readonly key: string
+}
+
+export const serverAt = ({ host, port }: SocketAddress): string =>
+  `https://${isIPv6(host) ? `[${host}]` : host}:${port}`
 
 /** What `kubectl config` has stored for one lab. */
 export class KubectlSettings {
@@ -16,6 +31,8 @@ export class KubectlSettings {
   readonly file: string
   /** The last direct connection to the API. A cache: it may be deleted. */
   readonly connectionFile: string
+  /** The second kubeconfig of terminals, after `andamio env`. A cache too. */
+  readonly credentialsFile: string
   /** The name of the administrator, and of a context with that user which the settings cannot change. */
   readonly admin: string
   readonly lab: string
@@ -26,6 +43,7 @@ export class KubectlSettings {
     this.folder = join(stateFolder, 'kubectl')
     this.file = join(this.folder, 'config')
     this.connectionFile = join(this.folder, 'connection.json')
+    this.credentialsFile = join(this.folder, 'credentials')
   }
 
   /** Leading arguments that make a command independent of the settings. */
@@ -33,11 +51,53 @@ export class KubectlSettings {
     return ['--context', this.admin]
   }
 
+  /** The tasks on kubernetes.io write --cluster=kubernetes, which is kubeadm's default name. */
+  get clusters(): readonly string[] {
+    return [...new Set([this.lab, 'kubernetes'])]
+  }
+
   async create(): Promise<void> {
-    if (existsSync(this.file)) return
+    if (!existsSync(this.file)) await writePrivateFile(this.file, this.#formatDefaults())
+  }
+
+  #formatDefaults(): string {
     const contexts = [{ name: this.lab, context: { cluster: this.lab, user: this.admin } }]
     const config = { apiVersion: 'v1', kind: 'Config', contexts, 'current-context': this.lab }
-    await writePrivateFile(this.file, `${JSON.stringify(config, undefined, 2)}\n`)
+    return `${JSON.stringify(config, undefined, 2)}\n`
+  }
+
+  formatCredentials(api: ApiAccess): string {
+    const base64 = (pem: string): string => Buffer.from(pem).toString('base64')
+    const cluster = {
+      server: serverAt(api),
+      'tls-server-name': api.servername,
+      'certificate-authority-data': base64(api.ca),
+    }
+    const user = { 'client-certificate-data': base64(api.cert), 'client-key-data': base64(api.key) }
+    return JSON.stringify({
+      apiVersion: 'v1',
+      kind: 'Config',
+      clusters: this.clusters.map(name => ({ name, cluster })),
+      users: [{ name: this.admin, user }],
+      contexts: [{ name: this.admin, context: { cluster: this.lab, user: this.admin } }],
+    })
+  }
+
+  /** Writes both files for terminals. The second is read-only, so that kubectl refuses a change that would not last. */
+  async share(api: ApiAccess): Promise<void> {
+    await this.create()
+    await writePrivateFile(this.credentialsFile, this.formatCredentials(api))
+    chmodSync(this.credentialsFile, 0o400)
+  }
+
+  isSharedAt(server: string): boolean {
+    return existsSync(this.credentialsFile) && readFileSync(this.credentialsFile, 'utf8').includes(`"${server}"`)
+  }
+
+  async adviseIfUnusable(asked: LabSelection = {}): Promise<readonly string[]> {
+    if ((await this.readState()) !== 'unusable') return []
+    const reset = commandFor({ asked }, 'kubeconfig', '--reset')
+    return [`${this.file} is damaged, or has no current context. To reset it: ${reset}`]
   }
 
   /** Returns where the old settings are now, if there were any: they may hold the only copy of a user's key. */
@@ -46,6 +106,8 @@ export class KubectlSettings {
     if (!existsSync(this.file)) return undefined
     const kept = `${this.file}.${Date.now()}`
     renameSync(this.file, kept)
+    // Helm in an open terminal needs a context.
+    if (existsSync(this.credentialsFile)) writeFileAtomically(this.file, this.#formatDefaults())
     return kept
   }
 

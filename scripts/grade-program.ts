@@ -6,6 +6,7 @@ import type { Read } from '../engine/play/read-arguments.mjs'
 import { readOptions } from '../engine/play/read-options.mjs'
 import { refuseUnwritable, writeReport } from '../engine/report/file.ts'
 import { counted } from '../engine/report/text.ts'
+import { leaveTerminalLab } from '../kube/terminal.ts'
 import { collectResults, csvStart } from '../lab/commands/grade/collect.ts'
 import { parseScale } from '../lab/commands/grade/gradebook.ts'
 import { gradeCluster } from '../lab/commands/grade/kubeconfig.ts'
@@ -153,6 +154,7 @@ async function gradeSubmissions(
   const minutes = Number(timeLimit)
   if (!(minutes > 0 && minutes <= 24 * 60))
     throw usageError({ message: `--time-limit ${timeLimit} is not a number of minutes`, next: 'Give 1 to 1440.' })
+  leaveTerminalLab()
   const { gradeClass } = await import('../lab/commands/grade/class/class.ts')
   const { runCommand } = await import('../lab/commands/grade/class/commands.ts')
   const options = {

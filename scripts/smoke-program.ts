@@ -4,6 +4,7 @@ import { AndamioError, exitCode, fileUnwritable, usageError } from '../engine/er
 import { commandFor } from '../engine/inventory/command-for.ts'
 import { promptYesNo } from '../engine/play/confirm.ts'
 import { RunStopped } from '../engine/play/stop.ts'
+import { leaveTerminalLab } from '../kube/terminal.ts'
 import { formatReport } from '../lab/commands/smoke/report.ts'
 import { PlaybookRunner } from '../lab/commands/smoke/runner.ts'
 import { type ScratchInventory, writeScratchInventory } from '../lab/commands/smoke/scratch-inventory.ts'
@@ -33,6 +34,7 @@ export function smokeProgram(args: readonly string[]): Promise<number> {
 }
 
 async function smoke({ inventory, out, yes }: Flags): Promise<number> {
+  leaveTerminalLab()
   const scratch = await writeScratchInventory(inventory)
   const report = out ?? `${scratch.lab}.md`
   const runner = new PlaybookRunner(scratch.file)

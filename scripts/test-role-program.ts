@@ -20,6 +20,7 @@ import type { AnyRole } from '../engine/play/role.ts'
 import type { Event, ResourceEnd } from '../engine/report/events.ts'
 import { counted } from '../engine/report/text.ts'
 import { everyRun } from '../engine/resource/resource.ts'
+import { leaveTerminalLab } from '../kube/terminal.ts'
 import { requireUsableEngine } from '../providers/docker/provider.ts'
 import { runScript, scriptCommand } from './program.ts'
 
@@ -57,6 +58,7 @@ export function testRoleProgram(args: readonly string[]): Promise<number> {
 }
 
 async function testRole(given: string, { provider: chosen, var: variables = [], keep }: Flags): Promise<number> {
+  leaveTerminalLab()
   const name = existsSync(join('roles', given)) ? join('roles', given) : given
   const { role, file } = await loadRole(name, process.cwd(), given)
   const lab = `test-${createHash('sha256').update(file).digest('hex').slice(0, 8)}`

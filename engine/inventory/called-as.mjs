@@ -1,7 +1,7 @@
 // @ts-check
 // Plain JavaScript, because `--help` needs it before TypeScript is loaded.
 import { existsSync, realpathSync } from 'node:fs'
-import { basename, dirname, extname, join, relative, resolve } from 'node:path'
+import { basename, delimiter, dirname, extname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -11,6 +11,12 @@ export const installed = /[\\/]node_modules[\\/]/.test(root)
 
 /** Set by the command `andamio`. A global, because the bundle has its own copy of this module. */
 export const launcher = Symbol.for('andamio.launcher')
+
+/** The programs that `andamio env` puts on the PATH. */
+export const programsFolder = join(root, 'playbooks/terminal/bin')
+
+/** Whether this terminal runs `andamio` and the bundled clients without npx. */
+export const isOnPath = () => (process.env.PATH ?? '').split(delimiter).includes(programsFolder)
 
 /**
  * Returns the command that starts a playbook or a script, without arguments, so that the user can copy it: `npx andamio
@@ -23,6 +29,7 @@ export function calledAs(name, argv = process.argv) {
   const ours = ['playbooks', 'scripts'].map(folder => join(root, folder, `${name}.mjs`)).find(path => existsSync(path))
   const own = basename(file, extname(file)) === name && !isOurs(file)
   if (own || ours === undefined) return `${runner} ${word(fromHere(file))}`
+  if (isOnPath()) return `andamio ${name}`
   if (launcher in globalThis) return `${Reflect.get(globalThis, launcher)} ${name}`
   if (installed) return `npx andamio ${name}`
   // From another folder, npx would ask the registry for zx.

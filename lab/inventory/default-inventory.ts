@@ -13,10 +13,12 @@ import { RunStopped } from '../../engine/play/stop.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import type { Output } from '../../engine/report/failures.ts'
+import { quote } from '../../engine/shell/quote.ts'
 import { foldersIn, labLayout } from '../../engine/state/layout.ts'
 import { findNetworkObjects } from '../../providers/local/discovery.ts'
 import { unsupportedMachine, whyUnsupported } from '../../providers/local/preflight.ts'
 import { findProgram } from '../../providers/shared/call-tool.ts'
+import { describeConflict, envCommand, isSameInventory } from './selected-inventory.ts'
 
 export interface Machine {
   readonly platform: string
@@ -42,30 +44,87 @@ const recommendedMemory = 5 * 2 ** 30
 /** Marks the lab that a plain `up` chose, so that a plain `down` removes no other. Deleted with the state folder. */
 const markerOf = (lab: string): string => join(stateFolder(lab), 'default')
 
+const findMarkedInventory = (): string | undefined => dockerInventories.find(name => existsSync(markerOf(name)))
+
+async function markAsDefault(inventory: string): Promise<void> {
+  await mkdir(stateFolder(inventory), { recursive: true, mode: 0o700 })
+  await writeFile(markerOf(inventory), '')
+}
+
+interface Purpose extends RunTraits {
+  readonly choosesAsUp?: boolean
+  readonly changesLab?: boolean
+}
+
 /** Fills in the inventory if neither the command line nor a plan names one. Warns on native Windows. */
 export async function applyDefaultInventory(
   options: Options,
   read: Read,
   stderr: Output,
-  traits: RunTraits = {},
+  purpose: Purpose = {},
 ): Promise<Options> {
   if (process.platform === 'win32') stderr.write(`${windowsAdvice}\n`)
-  if (options.plan !== undefined || ('values' in read && read.values.inventory !== undefined)) return options
+  if (options.plan !== undefined) return options
+  const isNamed = 'values' in read && read.values.inventory !== undefined
+  const chosen = isNamed ? options : await fillInInventory(options, stderr, purpose)
+  return { ...chosen, isImpliedInventory: chosen.isDefaultInventory || (await isImplied(chosen)) }
+}
+
+async function fillInInventory(options: Options, stderr: Output, purpose: Purpose): Promise<Options> {
+  const { ANDAMIO_INVENTORY: selected, ANDAMIO_ENV_DEFAULT: chosenByEnv } = process.env
+  if (selected) {
+    await confirmSelected(selected, stderr, purpose)
+    const isMachineDefault = selected === chosenByEnv
+    // A plain `env` and `up` leave the same default as a plain `up` does.
+    const marks = isMachineDefault && purpose.buildsLab && !options.check && dockerInventories.includes(selected)
+    if (marks && listLabsWithHosts().length === 0) await markAsDefault(selected)
+    return { ...options, inventory: selected, isFromVariable: true, isMachineDefault }
+  }
   if (await usesProjectInventory(options)) return { ...options, inventory: projectInventory }
   const { check, yes } = options
-  const inventory = await chooseInventory({ ...traits, check, yes }, text => stderr.write(text))
+  const inventory = await chooseInventory({ ...purpose, check, yes }, text => stderr.write(text))
   return {
     ...options,
     inventory,
     isDefaultInventory: inventory === defaultInventory,
+    isMachineDefault: true,
     ignoredInventory: findProjectInventory(),
   }
 }
 
+/** In a project's folder, `down --yes` is likely meant for that project, whatever the terminal selected hours ago. */
+async function confirmSelected(selected: string, stderr: Output, { changesLab }: Purpose): Promise<void> {
+  const project = findProjectInventory()
+  const conflict = project && (await describeConflict(selected, project))
+  if (!project || !conflict) return
+  const change = `For the project's lab: ${envCommand({ asked: { inventory: project } })}`
+  if (!changesLab) return void stderr.write(`${conflict}. ${change}\n`)
+  const next = `For the selected lab, add --inventory ${quote(selected)}\n${change}`
+  if (hasTerminal() && (await ask(`${conflict}.\nContinue with the selected lab? (yes/no) `, next))) return
+  throw usageError({ code: 'not-confirmed', message: 'Nothing was changed', cause: conflict, next })
+}
+
+/** Asks neither the user nor Docker, and is false in doubt. */
+async function isImplied({ inventory, isMachineDefault }: Options): Promise<boolean> {
+  const is = (other: string): boolean => isSameInventory(inventory, other)
+  const { ANDAMIO_INVENTORY: selected } = process.env
+  if (selected && !is(selected)) return false
+  if (findProjectInventory()) return is(projectInventory) && optsIn(await readProjectInventory())
+  if (isRoot() && whyUnsupported() === undefined) return is(defaultInventory)
+  const marked = findMarkedInventory()
+  if (marked) return is(marked)
+  const isFirstLab = isMachineDefault === true && listLabsWithHosts().length === 0
+  return is(defaultInventory) && (isFirstLab || existsSync(labLayout(stateFolder(localLab)).uplink))
+}
+
+const readProjectInventory = (): Promise<string> => readFile(projectInventory).then(decodeTextFile, () => '')
+
 /** A project inventory without `apps` must opt in, because scripts for earlier releases expect the default lab. */
+const optsIn = (text: string): boolean => /^(apps|default):/m.test(text)
+
 async function usesProjectInventory({ yes }: Options): Promise<boolean> {
-  const text = await readFile(projectInventory).then(decodeTextFile, () => '')
-  if (/^(apps|default):/m.test(text)) return true
+  const text = await readProjectInventory()
+  if (optsIn(text)) return true
   // `down --yes` must not choose another lab than it does in a script.
   if (!/^roles:/m.test(text) || yes || !hasTerminal()) return false
   const question =
@@ -102,15 +161,15 @@ export const describeIgnoredInventory = (ignored: string, used: string, lab: str
  * later commands use that lab. If neither works, `up` throws `local-hosts-impossible` with the choices for this machine.
  */
 export async function chooseInventory(
-  { buildsLab, checksAll, check, yes }: RunTraits & Pick<Options, 'check'> & Partial<Pick<Options, 'yes'>>,
+  { buildsLab, checksAll, choosesAsUp, check, yes }: Purpose & Pick<Options, 'check'> & Partial<Pick<Options, 'yes'>>,
   announce: (text: string) => void,
   machine: Machine = thisMachine(),
 ): Promise<string> {
   const { whyNotLocal } = machine
   if (whyNotLocal === undefined && machine.isRoot) return defaultInventory
-  const chosen = dockerInventories.find(name => existsSync(markerOf(name)))
+  const chosen = findMarkedInventory()
   if (chosen) return chosen
-  if (!(buildsLab || checksAll) || (await machine.hasLocalLab())) return defaultInventory
+  if (!(buildsLab || checksAll || choosesAsUp) || (await machine.hasLocalLab())) return defaultInventory
   const creates = buildsLab && !check
   const found = await findDockerInventory(machine)
   if ('obstacle' in found) {
@@ -134,10 +193,7 @@ export async function chooseInventory(
   const { inventory } = found
   const why = whyNotLocal ? 'Local hosts cannot run here' : 'Docker works and you are not root'
   announce(`${why}, so this lab uses Docker: --inventory ${inventory}\n`)
-  if (creates) {
-    await mkdir(stateFolder(inventory), { recursive: true, mode: 0o700 })
-    await writeFile(markerOf(inventory), '')
-  }
+  if (creates) await markAsDefault(inventory)
   return inventory
 }
 

@@ -1,4 +1,4 @@
-import type { OptionsFor } from '../../engine/play/options.ts'
+import type { Options, OptionsFor } from '../../engine/play/options.ts'
 import type { RunTraits } from '../../engine/play/run-parts.ts'
 
 /** Description of a playbook and of what it may do. */
@@ -24,6 +24,10 @@ export interface About extends OptionsFor {
   readonly quiet?: boolean
 }
 
+/** Whether this run may change the lab, and so takes its lock. */
+export const mayChangeLab = ({ readOnly, actsWith, isReadOnlyWith }: About, { extra, args }: Options): boolean =>
+  !(readOnly || isReadOnlyWith?.(args)) || (actsWith !== undefined && extra[actsWith] === true)
+
 /**
  * What a command of commands.mjs does. A user's playbook with the name of a command has its traits, and every playbook
  * that creates hosts has `buildsLab`.
@@ -32,6 +36,8 @@ export interface Traits extends RunTraits {
   readonly removesLab?: boolean
   /** The command must stay fast, and work without the apps' files. */
   readonly ignoresApps?: boolean
+  /** Without an inventory, it chooses the one that `up --check` would. */
+  readonly choosesAsUp?: boolean
   /** The command that finishes an interrupted run, if the original command must not be repeated. */
   readonly completedBy?: string
 }

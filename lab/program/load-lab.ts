@@ -23,7 +23,7 @@ import { builtInNames, loadOwnRoles } from '../inventory/own-roles.ts'
 import { providers } from '../inventory/providers.ts'
 import { decryptVars } from '../inventory/secret-vars.ts'
 import { keepOwnGatewayApi } from '../steps/apps/own-gateway-api.ts'
-import type { About, Traits } from './about.ts'
+import { type About, mayChangeLab, type Traits } from './about.ts'
 import { commandsByName } from './commands.mjs'
 import { upPhases } from './phases.ts'
 import type { Steps } from './steps.ts'
@@ -93,7 +93,7 @@ export async function loadLab(
       warn: text => inventoryWarnings.push(text),
       cwd: process.cwd(),
       builtinFolder,
-      namedBy: planFile && `--plan ${planFile}`,
+      namedBy: options.isFromVariable ? 'ANDAMIO_INVENTORY' : planFile && `--plan ${planFile}`,
       ...varsOptions(known),
       overrides,
       // Every playbook accepts the lab's groups: `down` has no plays, but reads the same inventories.
@@ -145,10 +145,6 @@ export async function loadLab(
     warnings,
   }
 }
-
-/** Whether this run may change the lab, and so takes its lock. */
-export const mayChangeLab = ({ readOnly, actsWith, isReadOnlyWith }: About, { extra, args }: Options): boolean =>
-  !(readOnly || isReadOnlyWith?.(args)) || (actsWith !== undefined && extra[actsWith] === true)
 
 /** Every playbook knows the variables of all roles: `verify` must accept a variable that only `up` reads. */
 function varsOptionsOf(known: readonly AnySystem[], own: readonly AnyRole[], played: readonly AnyRole[]): VarsOptions {

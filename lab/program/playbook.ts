@@ -3,7 +3,7 @@ import { programIn } from '../../engine/inventory/called-as.mjs'
 import { type Options, optionsOf } from '../../engine/play/options.ts'
 import type { Read } from '../../engine/play/read-arguments.mjs'
 import { toFileSystemError } from '../../engine/play/stop.ts'
-import type { About } from './about.ts'
+import { type About, mayChangeLab } from './about.ts'
 import { commandsByName } from './commands.mjs'
 import type { ProgramEnvironment } from './run-playbook.ts'
 import type { Steps } from './steps.ts'
@@ -25,7 +25,9 @@ export async function statusOf(
   return report(async () => {
     const { applyDefaultInventory } = await import('../inventory/default-inventory.ts')
     const { traits, shortcut } = commandsByName.get(name) ?? {}
-    const options = await applyDefaultInventory(optionsOf(name, read, about), read, environment.stderr, traits)
+    const given = optionsOf(name, read, about)
+    const changesLab = mayChangeLab(about, given) && !given.check && !about.tells
+    const options = await applyDefaultInventory(given, read, environment.stderr, { ...traits, changesLab })
     // A user's own playbook may have the name of a command.
     const status = 'isShipped' in about ? await (await shortcut?.())?.tryShortcut(options) : undefined
     if (status !== undefined) return status

@@ -22,6 +22,7 @@ import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { etcdRestoredFact } from '../../kube/backup/webhooks.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
 import { buildEnvironmentFact } from '../../kube/images/build.ts'
+import { loadedImagesFact } from '../../kube/images/loaded.ts'
 import { platformFact } from '../../kube/images/platform.ts'
 import { softwareFact } from '../../kube/lab-versions.ts'
 import { gatewayCrdsFact } from '../../kube/manifest/gateway/crds.ts'
@@ -40,6 +41,7 @@ import { builderFact } from '../../roles/images/builder.ts'
 import { healthOnlyFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { backupsOf } from '../commands/backup/loss-prompt.ts'
+import { adviseRecovery } from '../commands/status/recovery.ts'
 import { buildOf, locateLab, type Recover } from '../identity/locate.ts'
 import { describeIgnoredInventory } from '../inventory/default-inventory.ts'
 import { providerFor } from '../inventory/providers.ts'
@@ -47,8 +49,9 @@ import { recoverCheckpoints } from '../state/checkpoints.ts'
 import { credentialFacts } from '../steps/access/credentials.ts'
 import { withLabParts } from '../steps/sources/parts.ts'
 import { fillsExportFact } from '../steps/storage/export-move.ts'
-import type { About } from './about.ts'
-import { type LoadedLab, loadLab, mayChangeLab } from './load-lab.ts'
+import { type About, mayChangeLab } from './about.ts'
+import { foldNewParts } from './fold-rule.ts'
+import { type LoadedLab, loadLab } from './load-lab.ts'
 import { argvOfPlan, optionsOfPlan, optionsToSave, type PlanRuns, performPlan, planKey, readPlan } from './plan.ts'
 import type { Steps } from './steps.ts'
 import type { WatchRound } from './watch.ts'
@@ -70,6 +73,7 @@ const labFacts = [
   healthOnlyFact,
   gatewayCrdsFact,
   softwareFact,
+  loadedImagesFact,
 ]
 
 /** How a playbook was called, and where its output goes: usually a process. */
@@ -99,9 +103,13 @@ export async function runPlaybook(
   const mayChange = mayChangeLab(about, options)
   const asked = { inventory: options.isDefaultInventory ? undefined : options.inventory, source: options.source }
   // A partly applied plan is out of date, so the resume command runs its playbook without --plan.
-  const command = commandOf(name, plan ? argvOfPlan(environment.argv, plan) : environment.argv)
+  const argv = plan ? argvOfPlan(environment.argv, plan) : environment.argv
+  // It may be resumed in another terminal.
+  const namesLab = options.isFromVariable && !options.isImpliedInventory && (about.uses?.includes('inventory') ?? true)
+  const command = commandOf(name, argv, namesLab ? ['--inventory', options.inventory] : [])
 
-  const reporters = await openReporters(about, options, asked, environment)
+  const recap = !('isShipped' in about) || Boolean(traits.buildsLab || traits.removesLab)
+  const reporters = await openReporters(about, { ...options, recap }, asked, environment)
   const withExecLog = await execLog(options.execLog)
   const ignored = options.ignoredInventory
     ? [describeIgnoredInventory(options.ignoredInventory, options.inventory, lab.name)]
@@ -129,10 +137,15 @@ export async function runPlaybook(
         exclusive: mayChange,
         tells: about.tells,
         build,
+        ...(traits.buildsLab && { foldRuleFor: foldNewParts, adviseRecovery }),
       },
       {
         // The mirror serves only what a cluster needs.
-        lab: { ...lab, source: loaded.hasCluster ? (options.source ?? lab.source) : 'upstream', asked },
+        lab: {
+          ...lab,
+          source: loaded.hasCluster ? (options.source ?? lab.source) : 'upstream',
+          asked: { ...asked, isImplied: options.isImpliedInventory },
+        },
         options: {
           ...options,
           traits,
@@ -164,7 +177,7 @@ export async function runPlaybook(
 
 async function openReporters(
   about: About,
-  options: Options,
+  options: Options & { readonly recap: boolean },
   asked: LabSelection,
   environment: ReporterEnvironment,
 ): Promise<PlaybookContext['reporters']> {
@@ -243,8 +256,8 @@ function createAnswerRecorder(file: string | undefined): { onAnswers?: OnAnswers
 }
 
 /** The command line as it can be copied into a shell. */
-export function commandOf(name: string, argv: readonly string[]): string {
-  return [calledAs(name, argv), ...programIn(argv).args.map(quote)].join(' ')
+export function commandOf(name: string, argv: readonly string[], flags: readonly string[] = []): string {
+  return [calledAs(name, argv), ...[...flags, ...programIn(argv).args].map(quote)].join(' ')
 }
 
 /**

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Command } from 'commander'
-import { launcher } from '../../engine/inventory/called-as.mjs'
+import { isOnPath, launcher } from '../../engine/inventory/called-as.mjs'
 import { quietly, readArguments } from '../../engine/play/read-arguments.mjs'
 import { watchOutput } from '../../engine/process/output.mjs'
 import { commandsByName } from '../../lab/program/commands.mjs'
@@ -12,8 +12,36 @@ import { commandsByName } from '../../lab/program/commands.mjs'
 const [, file = '', ...words] = process.argv
 const isLink = basename(file) === 'andamio'
 // npx and npm scripts find the link in node_modules/.bin, which is not on the user's PATH.
-const typed = isLink && !file.includes('node_modules') ? 'andamio' : 'npx andamio'
+const typed = isOnPath() || (isLink && !file.includes('node_modules')) ? 'andamio' : 'npx andamio'
 if (isLink) Reflect.set(globalThis, launcher, typed)
+
+/** Our commands, with what other tools call them. These are only suggested: `delete` may be meant for a pod. */
+const synonyms = {
+  up: ['start', 'create', 'launch', 'provision', 'resume', 'apply', 'deploy', 'install'],
+  'up --check': ['plan', 'check', 'diff', 'validate'],
+  'up --update': ['update', 'upgrade'],
+  stop: ['halt', 'pause', 'suspend', 'shutdown'],
+  down: ['destroy', 'delete', 'remove', 'rm', 'teardown', 'uninstall', 'reset'],
+  status: ['ps', 'info'],
+  list: ['ls', 'global-status'],
+  ssh: ['shell', 'login'],
+  checkpoint: ['snapshot', 'revert', 'rollback'],
+  forward: ['tunnel', 'port-forward', 'service'],
+  env: ['use', 'switch', 'profile', 'completion'],
+  image: ['load', 'build'],
+  kubectl: ['get', 'describe', 'apply', 'create', 'delete'],
+}
+
+/** @param {string} word */
+function adviseOnHabit(word) {
+  if (/^(-i|--inventory)\b/.test(word)) return `options follow the command: ${typed} status --inventory NAME`
+  const meant = Object.entries(synonyms).flatMap(([ours, theirs]) => (theirs.includes(word) ? [ours] : []))
+  const hints = meant.map(ours => {
+    const summary = commandsByName.get(ours)?.summary
+    return `did you mean ${ours}?${summary ? ` (${summary})` : ''}`
+  })
+  return hints.join('\n        ') || undefined
+}
 
 const [name = '--help', ...args] = words[0] === 'help' ? [...words.slice(1, 2), '--help'] : words
 const found = commandsByName.get(name)
@@ -22,7 +50,11 @@ if (found) {
   const program = new URL(`../../${folder}/${name}.mjs`, import.meta.url)
   process.argv = [process.execPath, fileURLToPath(program), ...args]
   await import(program.href)
-} else if (name === '--version' || name === '-V') {
+} else if (name === '__complete') {
+  watchOutput()
+  const { complete } = await import('./complete.mjs')
+  for (const candidate of complete(args)) process.stdout.write(`${candidate}\n`)
+} else if (['--version', '-V', 'version'].includes(name)) {
   watchOutput()
   process.stdout.write(`${JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')).version}\n`)
 } else {
@@ -37,7 +69,7 @@ if (found) {
       `${read.help}\nEach command has --help. Manuals: ${fileURLToPath(new URL('../../docs', import.meta.url))}\n`,
     )
   else if ('refused' in read) {
-    process.stderr.write(`error   ${read.refused}\nnext    ${read.next}\n`)
+    process.stderr.write(`error   ${read.refused}\nnext    ${adviseOnHabit(name) ?? read.next}\n`)
     process.exitCode = 64
   }
 }

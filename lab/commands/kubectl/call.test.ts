@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { KubectlSettings } from '../../../kube/kubectl-settings.ts'
@@ -33,11 +33,8 @@ test('the namespace, users and contexts last, also at a new address, and KUBECON
   expect(readdirSync(settings.folder)).toEqual(['config'])
 })
 
-test('warns on a terminal that KUBECONFIG is ignored', async () => {
+test('warns, in scripts too, that KUBECONFIG is ignored', async () => {
   const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
-  const { isTTY } = process.stderr
-  onTestFinished(() => void Object.assign(process.stderr, { isTTY }))
-  process.stderr.isTTY = true
   vi.stubEnv('KUBECONFIG', join(folder, 'other'))
   await kubectl(`config view --kubeconfig=${join(folder, 'other')}`)
   expect(stderr).not.toHaveBeenCalled()

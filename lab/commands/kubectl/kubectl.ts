@@ -11,10 +11,11 @@ import { quote } from '../../../engine/shell/quote.ts'
 import { type AdminAccess, adminConfPath, fetchAdminConf, serverName } from '../../../kube/api/cluster.ts'
 import { noCluster } from '../../../kube/kubeconfig.ts'
 import { KubectlSettings } from '../../../kube/kubectl-settings.ts'
+import { chooseKubectl } from '../../steps/access/kubectl-program.ts'
 import { runSsh } from '../../steps/access/login.ts'
+import { withOtherLabs } from '../../steps/access/other-labs.ts'
 import { adviseOnCluster } from '../../steps/cluster/manual-cluster.ts'
-import { type Call, callKubectl, findInstalledKubectl, ignoresSettings } from './call.ts'
-import { installKubectl } from './install.ts'
+import { type Call, callKubectl, ignoresSettings, ownArguments, warnOfIgnoredKubeconfig } from './call.ts'
 import { rememberConnection } from './shortcut.ts'
 
 /** Runs kubectl on the lab's cluster and exits with its status. The control plane's kubectl is the last resort. */
@@ -23,29 +24,23 @@ export function kubectl(args: readonly string[]): Step {
     title: 'Run kubectl',
     async perform(run: Run): Promise<void> {
       const found = await fetchAdminConf(run.reach())
-      if (found.is !== 'present')
-        throw noCluster(run.lab.name, adviseOnCluster(run, 'Start it'), found.is === 'unknown' ? found.why : undefined)
+      if (found.is !== 'present') {
+        const next = withOtherLabs(run, adviseOnCluster(run, 'Start it'))
+        throw noCluster(run.lab.name, next, found.is === 'unknown' ? found.why : undefined)
+      }
       const { host } = found.state
       const settings = new KubectlSettings(run.lab.name, run.stateFolder)
-      const program = (await findInstalledKubectl()) ?? (await installVersionOf(run, host).catch((why: Error) => why))
-      run.signal.throwIfAborted()
-      if (typeof program === 'string')
-        return runLocally(run, { program, args, settings, asked: run.lab.asked ?? {} }, found.state)
-      const cause = `kubectl is not installed here, and could not be downloaded: ${program.message}`
+      const { program, problem: cause = '' } = await chooseKubectl(run, host)
+      if (program && cause) process.stderr.write(`${cause}\n`)
+      if (program) return runLocally(run, { program, args, settings, asked: run.lab.asked ?? {} }, found.state)
       const isAdmin = ignoresSettings(settings, args)
       if (!isAdmin && (await settings.readState()) !== 'default') throw settingsNeedKubectl(run, cause)
       const remoteArgs = isAdmin ? args.slice(settings.adminFlags.length) : args
       refuseLocalCommand(run, remoteArgs, cause)
+      warnOfIgnoredKubeconfig(settings, args)
       await runOnControlPlane(run, remoteArgs, host)
     },
   })
-}
-
-async function installVersionOf(run: Run, host: string): Promise<string> {
-  const answer = await run.reach().readOn(host, 'dpkg-query --show kubeadm')
-  const [version] = (answer.is === 'present' && /\d+\.\d+\.\d+/.exec(answer.state)) || []
-  if (version === undefined) throw new Error(`${host} does not report its version of Kubernetes`)
-  return installKubectl(version, run.signal)
 }
 
 async function runLocally(run: Run, request: Omit<Call, 'api'>, { host, conf }: AdminAccess): Promise<void> {
@@ -98,10 +93,6 @@ const notCopied = (file: string, host: string, cause: string): AndamioError =>
     cause,
     next: 'Install kubectl on this machine, then run the same command again.',
   })
-
-/** The arguments before `--`; those after it belong to a command in a pod. */
-const ownArguments = (args: readonly string[]): readonly string[] =>
-  args.includes('--') ? args.slice(0, args.indexOf('--')) : args
 
 /** The first argument that is neither a flag nor the value of one of the usual global flags. */
 const subcommandOf = (args: readonly string[]): string | undefined =>

@@ -1,8 +1,6 @@
 // Repeats the last direct connection without loading the lab or logging in to a host, which take far longer than kubectl.
 import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { get } from 'node:https'
-import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import type { ExitCode } from '../../../engine/errors.ts'
 import { writePrivateFile } from '../../../engine/pki/authority.ts'
 import { labsFolder, stateFolder } from '../../../engine/play/folders.ts'
@@ -10,24 +8,26 @@ import type { Options } from '../../../engine/play/options.ts'
 import { readJson } from '../../../engine/state/atomic.ts'
 import { hashOf } from '../../../engine/state/hash.ts'
 import { foldersIn } from '../../../engine/state/layout.ts'
-import { KubectlSettings } from '../../../kube/kubectl-settings.ts'
-import { type ApiAccess, type Call, callKubectl, findInstalledKubectl } from './call.ts'
+import { type ApiAccess, KubectlSettings } from '../../../kube/kubectl-settings.ts'
+import { inventoryFile } from '../../inventory/selected-inventory.ts'
+import { findInstalledKubectl } from '../../steps/access/installed-kubectl.ts'
+import { type Call, callKubectl } from './call.ts'
 
 interface Connection extends Pick<Call, 'api' | 'program'> {
   readonly fingerprint: string
 }
 
-const builtinFolder = fileURLToPath(new URL('../../../inventory', import.meta.url))
-
-/** Changes with any edit of the inventory, and differs in a copy of the state folder. Undefined for a pipe. */
-const fingerprintOf = (inventory: string, { folder }: KubectlSettings): string | undefined =>
-  statSync(inventory, { throwIfNoEntry: false })?.isFile()
-    ? hashOf([folder, realpathSync(inventory), readFileSync(inventory, 'latin1')])
-    : undefined
+/** Changes with the inventory and the installed kubectl, and in a copy of the state folder. Undefined for a pipe. */
+async function fingerprintOf(inventory: string, { folder }: KubectlSettings): Promise<string | undefined> {
+  if (!statSync(inventory, { throwIfNoEntry: false })?.isFile()) return undefined
+  const installed = await findInstalledKubectl()
+  const program = installed ? `${installed} ${statSync(installed).ctimeMs}` : ''
+  return hashOf([folder, realpathSync(inventory), readFileSync(inventory, 'latin1'), program])
+}
 
 /** Only for a lab that its inventory alone identifies. */
 export async function rememberConnection(inventory: string, { api, program, settings }: Call): Promise<void> {
-  const fingerprint = fingerprintOf(inventory, settings)
+  const fingerprint = await fingerprintOf(inventory, settings)
   if (fingerprint) await writePrivateFile(settings.connectionFile, JSON.stringify({ fingerprint, api, program }))
 }
 
@@ -37,8 +37,7 @@ type Request = Pick<Options, 'inventory' | 'isDefaultInventory' | 'ignoredInvent
 export async function tryShortcut({ inventory, rest: args, ...options }: Request): Promise<ExitCode | undefined> {
   // The playbook warns of that.
   if (options.ignoredInventory) return undefined
-  const file = /^[\w-]+$/.test(inventory) ? join(builtinFolder, `${inventory}.yaml`) : inventory
-  const found = await findConnection(file).catch(() => undefined)
+  const found = await findConnection(inventoryFile(inventory)).catch(() => undefined)
   const asked = { inventory: options.isDefaultInventory ? undefined : inventory }
   return found && callKubectl({ ...found, args, asked })
 }
@@ -47,9 +46,9 @@ async function findConnection(inventory: string): Promise<Omit<Call, 'args' | 'a
   for (const key of foldersIn(labsFolder())) {
     const settings = new KubectlSettings(key.replace(/\..*/, ''), stateFolder(key))
     const last = existsSync(settings.connectionFile) && readJson<Connection>(settings.connectionFile)
-    if (!last || last.fingerprint !== fingerprintOf(inventory, settings)) continue
-    const program = (await findInstalledKubectl()) ?? last.program
-    if (existsSync(program) && (await isReady(last.api))) return { program, settings, api: last.api }
+    if (!last || last.fingerprint !== (await fingerprintOf(inventory, settings))) continue
+    const { program, api } = last
+    if (existsSync(program) && (await isReady(api))) return { program, settings, api }
   }
   return undefined
 }

@@ -15,13 +15,15 @@ import { assertEditable, MergedContext } from '../../../kube/kubeconfig-merge.ts
 import { KubectlSettings } from '../../../kube/kubectl-settings.ts'
 import { adviseOnCluster } from '../cluster/manual-cluster.ts'
 import { withApiAt } from './login.ts'
+import { updateTerminals } from './terminals.ts'
 
 const title = 'Update the kubeconfig'
 /** The port of `andamio forward`, which does not change. */
 const forwardedServer = 'https://127.0.0.1:6443'
 
-/** Whether the kubeconfig was fetched in a network where only SSH reaches the API. */
+/** Whether a kubeconfig was fetched in a network where only SSH reaches the API. */
 export const needsForward = async ({ stateFolder, lab }: Run): Promise<boolean> =>
+  new KubectlSettings(lab.name, stateFolder).isSharedAt(forwardedServer) ||
   (await readServer(join(stateFolder, 'kubeconfig'), lab.name)) === forwardedServer
 
 /**
@@ -35,6 +37,7 @@ export const updateKubeconfig = (): Step =>
       // After an upgrade, `andamio kubectl` needs another version of the program.
       if (!run.options.check)
         await rm(new KubectlSettings(run.lab.name, run.stateFolder).connectionFile, { force: true })
+      await updateTerminals().perform(run)
       const path = join(run.stateFolder, 'kubeconfig')
       const server = await readServer(path, run.lab.name)
       if (run.isPartial || server === undefined) return

@@ -1,18 +1,51 @@
-// A kubectl of the cluster's version, for a machine that has none. It never comes from a host, which is not trusted.
+// Finds or fetches a kubectl that suits the cluster. It never comes from a host, which is not trusted.
 import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { areDownloadsOff } from '../../../engine/connection/downloads-setting.ts'
 import { httpGet } from '../../../engine/connection/http-get.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
+import type { Run } from '../../../engine/play/run.ts'
 import { foldersIn } from '../../../engine/state/layout.ts'
 import { tryTool } from '../../../kube/images/tool.ts'
 import { sha256Of } from '../../../kube/manifest/read/download.ts'
 import { cacheFile } from '../../../kube/manifest/read/renderers.ts'
 import { minorOf } from '../../../kube/versions.ts'
+import { findInstalledKubectl, isWithinSkew, readClientVersion } from './installed-kubectl.ts'
 
 /** Offline, each command waits this long before it uses the control plane's kubectl. */
 const answerSeconds = 5
+
+export interface KubectlChoice {
+  readonly program?: string
+  /** Why there is no program, or only an unsupported one. */
+  readonly problem?: string
+}
+
+/** The installed kubectl if it supports the version of the control plane `host`, or else one of that version. */
+export async function chooseKubectl(run: Run, host: string): Promise<KubectlChoice> {
+  const installed = await findInstalledKubectl()
+  const [client, server] = await Promise.all([installed && readClientVersion(installed), readVersionOf(run, host)])
+  if (installed && (!client || !server || isWithinSkew(client, server))) return { program: installed }
+  try {
+    if (server === undefined) throw new Error(`${host} does not report its version of Kubernetes`)
+    return { program: await installKubectl(server, run.signal) }
+  } catch (error) {
+    run.signal.throwIfAborted()
+    const failed = `could not be downloaded: ${(error as Error).message}`
+    return installed
+      ? {
+          program: installed,
+          problem: `Your kubectl ${client} does not support Kubernetes ${server}, and another ${failed}`,
+        }
+      : { problem: `kubectl is not installed here, and ${failed}` }
+  }
+}
+
+async function readVersionOf(run: Run, host: string): Promise<string | undefined> {
+  const answer = await run.reach().readOn(host, 'dpkg-query --show kubeadm')
+  return answer.is === 'present' ? /\d+\.\d+\.\d+/.exec(answer.state)?.[0] : undefined
+}
 
 /** Returns the program's path in the cache. Throws if neither the mirror nor `server` has it. */
 export const installKubectl = (version: string, signal: AbortSignal, server = 'https://dl.k8s.io'): Promise<string> =>

@@ -8,7 +8,7 @@ import { useEmptyFolder, writeFolder } from '../../../engine/testing/scratch.ts'
 import { sha256Of } from '../../../kube/manifest/read/download.ts'
 import { versions } from '../../../kube/versions.ts'
 import { aptPaths } from '../../../mirror/apt.ts'
-import { installKubectl } from './install.ts'
+import { installKubectl } from './kubectl-program.ts'
 
 const cache = useEmptyFolder()
 beforeEach(() => {
