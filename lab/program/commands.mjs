@@ -54,6 +54,10 @@ export const commands = {
     ),
   }),
   ...group('Access', {
+    env: {
+      ...script('give this terminal its lab, for andamio, kubectl and Helm', 'env-program.ts'),
+      traits: { ignoresApps: true, choosesAsUp: true },
+    },
     ssh: playbook('open a shell on a host', () => import('../steps/access/login.ts'), { ignoresApps: true }),
     'ssh-config': playbook(
       'print an ssh_config or an Ansible inventory for the hosts',
