@@ -118,12 +118,13 @@ function controlPlaneVersion(nodes: readonly Answer<Installed>[], isCheck: boole
 
 /** Stops serving the mirror, even if the inventory or `--source` now names another source. The built files are kept. */
 export function noSupply(): Step {
+  const title = 'Stop supplying packages and images'
   return defineStep({
-    title: 'Stop supplying packages and images',
+    title,
     plays: [title],
     async perform(run: Run): Promise<void> {
       if (run.isPartial) return
-      await playServer(run, mirrorServerAbsent(run))
+      await playServer(run, mirrorServerAbsent(run), title)
     },
   })
 }
@@ -150,8 +151,8 @@ const ignoreInCheckMode =
     return undefined
   }
 
-const playServer = (run: Run, resource: Resource<ServerState, undefined>): Promise<void> =>
-  playResources(run, title, sharedTarget, [{ resource, role: 'mirror' }])
+const playServer = (run: Run, resource: Resource<ServerState, undefined>, play = title): Promise<void> =>
+  playResources(run, play, sharedTarget, [{ resource, role: 'mirror' }])
 
 type ServerState = { readonly [server: string]: string }
 const identity = { kind: 'mirror-server', id: 'packages and images' } as const
