@@ -1,7 +1,8 @@
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { AndamioError } from '../engine/errors.ts'
-import { debianSite, debianSource, defaultDebianArchives } from './debian.ts'
+import { debianSite, defaultDebianArchives } from './debian.ts'
+import { withDebianKeyring } from './debian-keys.ts'
 import type { StepWork } from './step.ts'
 
 type ArchiveContext = Pick<StepWork, 'scratch' | 'run' | 'progress' | 'signal'>
@@ -31,7 +32,6 @@ export async function openSuite(work: ArchiveContext, name: string, sites?: read
   const archives = join(folder, 'archives')
   for (const needed of ['lists/partial', 'archives/partial']) await mkdir(join(folder, needed), { recursive: true })
   const sources = join(folder, 'sources.list')
-  await writeFile(sources, `${debianSource(site, name)}\n`)
   await writeFile(join(folder, 'status'), '')
   const settings = {
     'Dir::Etc::SourceList': sources,
@@ -51,7 +51,10 @@ export async function openSuite(work: ArchiveContext, name: string, sites?: read
   const apt = (program: string, args: readonly string[]) => work.run(program, [...options, ...args], { cwd: archives })
   work.progress(`reading the package list of Debian ${name}`)
   try {
-    await apt('apt-get', ['update', '--error-on=any'])
+    await withDebianKeyring(async keyring => {
+      await writeFile(sources, `deb [signed-by=${keyring}] ${site} ${name} main\n`)
+      await apt('apt-get', ['update', '--error-on=any'])
+    })
   } catch (error) {
     work.signal.throwIfAborted()
     if (others.length === 0) throw error

@@ -4,6 +4,7 @@ import { type DebianRelease, debianReleases, machineArchives, sourcesFor } from 
 import { quote } from '../engine/shell/quote.ts'
 import { sh } from '../engine/shell/sh.ts'
 import { asRoot } from './debian.ts'
+import { withDebianKeyring } from './debian-keys.ts'
 import type { StepWork } from './step.ts'
 
 /**
@@ -85,15 +86,18 @@ export async function bootstrapDebian(
   progress(`bootstrapping Debian ${debianReleases[release]}`)
   const count = packageCounter()
   const [program = '', ...args] = [...asRoot(), ...wrapper, 'mmdebstrap', '--verbose', ...options, release, into, '-']
-  await run(program, args, {
-    stdin: [sourcesFor(await machineArchives(), release), repositories].join('\n'),
-    env,
-    onLine: line => {
-      const installed = count(line)
-      if (installed) progress(installed.name, installed)
-    },
-    next: 'It uses the Debian archives of this machine: check that `apt-get update` works here.',
-  })
+  const archives = await machineArchives()
+  await withDebianKeyring(keyring =>
+    run(program, args, {
+      stdin: [sourcesFor(archives, release, keyring), repositories].join('\n'),
+      env,
+      onLine: line => {
+        const installed = count(line)
+        if (installed) progress(installed.name, installed)
+      },
+      next: 'It uses the Debian archives of this machine: check that `apt-get update` works here.',
+    }),
+  )
 }
 
 interface PackageProgress {

@@ -2,9 +2,7 @@ import { readFile } from 'node:fs/promises'
 import { AndamioError } from '../engine/errors.ts'
 import { isRoot } from '../engine/process/identity.ts'
 import { runProgram } from '../engine/process/run.ts'
-
-/** Keys of Debian's own archive, from the package `debian-archive-keyring`. */
-const debianKeyring = '/usr/share/keyrings/debian-archive-keyring.gpg'
+import { readDebianKeys } from './debian-keys.ts'
 
 export const defaultDebianArchives = 'http://deb.debian.org/debian'
 
@@ -19,10 +17,6 @@ export async function debianSite(run: (program: string, args: readonly string[])
   const own = sites.find(line => line.startsWith('Debian ') && !line.includes('security'))
   return own?.split(' ')[1] ?? defaultDebianArchives
 }
-
-/** One line for a sources.list. */
-export const debianSource = (site: string, suite: string): string =>
-  `deb [signed-by=${debianKeyring}] ${site} ${suite} main`
 
 /** Throws `mirror-needs-debian` if this is not a system with apt and dpkg. */
 async function requireDebian(): Promise<void> {
@@ -51,6 +45,7 @@ export function requirePlatform(): void {
 export async function checkMachine(): Promise<void> {
   requirePlatform()
   await requireDebian()
+  await readDebianKeys()
   if (isRoot()) return
   const { code, stderr, startError } = await runProgram('rootlesskit', ['true'])
   if (code === 0) return

@@ -32,7 +32,8 @@ export const defaultDebianArchives: readonly DebianArchive[] = [
   { uri: 'http://deb.debian.org/debian-security', suites: ['bookworm-security'] },
 ]
 
-const keyring = '/usr/share/keyrings/debian-archive-keyring.gpg'
+/** From the package `debian-archive-keyring`. */
+export const debianKeyring = '/usr/share/keyrings/debian-archive-keyring.gpg'
 const debianSuite = /^(?:bullseye|bookworm|trixie|forky|oldstable|stable|testing)(-updates|-security)?$/
 
 /**
@@ -45,8 +46,12 @@ export function debianArchives(files: readonly { readonly name: string; readonly
     .flatMap(toDebianArchives)
 }
 
-/** Source file (deb822) for a release in these archives, signed by the Debian keys in the image. */
-export function sourcesFor(archives: readonly DebianArchive[], release: DebianRelease): string {
+/** Source file (deb822) for a release in these archives, by default signed by the Debian keys in the image. */
+export function sourcesFor(
+  archives: readonly DebianArchive[],
+  release: DebianRelease,
+  keyring: string = debianKeyring,
+): string {
   const stanzas = archives.map(({ uri, suites }) => {
     const releaseSuites = new Set(suites.map(suite => release + (debianSuite.exec(suite)?.[1] ?? '')))
     return `Types: deb\nURIs: ${uri}\nSuites: ${[...releaseSuites].join(' ')}\nComponents: main\nSigned-By: ${keyring}\n`
