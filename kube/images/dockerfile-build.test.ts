@@ -67,7 +67,7 @@ test('an error has the line of the instruction and the end of its output, withou
   expect(pulls).toEqual([
     expect.stringMatching(/ pull --quiet --platform linux\/amd64 docker\.io\/library\/debian:12$/),
   ])
-  expect(commands.at(-1)).toContain('--pull=never')
+  expect(commands.at(-1)).toContain('--pull-never')
 })
 
 // The words of containers/image, docker/errors.go, and of the OCI distribution specification.

@@ -157,7 +157,8 @@ async function build(
     // Without a cache, one layer for all instructions is quicker.
     ...[
       `--layers=${cacheKey !== undefined}`,
-      '--pull=never',
+      // Ubuntu 22.04's buildah 1.23 lacks `--pull=never`.
+      '--pull-never',
       '--platform',
       platform,
       '--tag',
