@@ -1,4 +1,5 @@
 import { mkdir } from 'node:fs/promises'
+import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import pLimit from 'p-limit'
 import pRetry from 'p-retry'
@@ -58,7 +59,7 @@ export async function buildMirror(options: BuildOptions, requested = mirrorSteps
       run: readOutput,
       progress: text => options.emit({ type: 'notice', level: 'info', text }),
     })
-  const progress = trackBuild(steps, options.emit)
+  const progress = trackBuild(steps, options.emit, availableParallelism(), options.imageSeconds)
   try {
     await buildSteps(steps, { ...options, env, emit: progress.emit })
     progress.end('ok')

@@ -13,6 +13,10 @@ export interface BuildOptions {
   readonly signal: AbortSignal
   /** Variables for every command of a step. */
   readonly env?: Readonly<Record<string, string>>
+  /** Asks whether to repeat downloads that the network has failed. */
+  readonly offerRetry?: ((problem: string) => Promise<boolean>) | undefined
+  /** `coldSeconds` of the images that follow this build, for the time left. */
+  readonly imageSeconds?: number
 }
 
 /** Longer than the idle timeout of any command. */

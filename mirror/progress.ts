@@ -14,15 +14,17 @@ const expectedRate = (cpus: number): number => Math.min(cpus, maxUsefulCpus) / 2
 const inMinutes = (seconds: number): number => Math.max(1, Math.round(seconds / 60))
 const aboutMinutes = (seconds: number): string => `about ${inMinutes(seconds)} min`
 
+export type Work = Pick<MirrorStep, 'coldSeconds'>
+
 /** Estimated duration of these steps on an idle machine. */
-export const expectedSeconds = (steps: readonly MirrorStep[], cpus = availableParallelism()): number =>
+export const expectedSeconds = (steps: readonly Work[], cpus = availableParallelism()): number =>
   sum(steps.map(({ coldSeconds }) => coldSeconds)) / expectedRate(cpus)
 
 /** `coldSeconds` assumes a fast CPU; a busy 2 GHz one takes this many times as long. */
 const slowestFactor = 2.5
 
 /** `17 to 43 min` */
-export function expectedTime(steps: readonly MirrorStep[], cpus?: number): string {
+export function expectedTime(steps: readonly Work[], cpus?: number): string {
   const seconds = expectedSeconds(steps, cpus)
   const [min, max] = [inMinutes(seconds), inMinutes(seconds * slowestFactor)]
   return min === max ? aboutMinutes(seconds) : `${min} to ${max} min`
@@ -49,7 +51,12 @@ export interface BuildProgress {
 }
 
 /** Reports the task `mirror`: the share of the work that is done, and the time left at the rate measured so far. */
-export function trackBuild(steps: readonly MirrorStep[], emit: Emit, cpus = availableParallelism()): BuildProgress {
+export function trackBuild(
+  steps: readonly MirrorStep[],
+  emit: Emit,
+  cpus = availableParallelism(),
+  imageSeconds = 0,
+): BuildProgress {
   // This clock stands still while a laptop sleeps.
   const began = performance.now()
   const shares = new Map<string, Share>()
@@ -62,7 +69,8 @@ export function trackBuild(steps: readonly MirrorStep[], emit: Emit, cpus = avai
     const assumed = Math.max(0, minMeasuredShare * (total - work('inherited')) - measured)
     const rate = (measured + assumed) / (seconds + assumed / expectedRate(cpus))
     const percent = Math.floor((100 * work('done')) / total)
-    return `${percent} %, ${aboutMinutes((total - work('done')) / rate)} left; ${interruptHint}`
+    const left = aboutMinutes((total + imageSeconds - work('done')) / rate)
+    return `${percent} %, ${left} left${imageSeconds > 0 ? ' with the images' : ''}; ${interruptHint}`
   }
 
   let reported = ''

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { partLine, progressLine, progressPrinter } from './mirror-program.ts'
 
 test('a line of progress has the task, the time and the amount', () => {
@@ -9,18 +9,17 @@ test('a line of progress has the task, the time and the amount', () => {
   expect(progressLine({ ...kernel, ended: 'failed' })).toBe('kernel                62 s  failed')
 })
 
-test('prints the first and last event of a task, and at most one every ten seconds between', () => {
+test('prints the first and last event of a task, and one line each half minute for all that run', () => {
   const lines: string[] = []
-  const emit = progressPrinter(line => lines.push(line))
-  for (const seconds of [0, 3, 9, 11, 15, 22]) emit({ type: 'progress', task: 'a', detail: `at ${seconds}`, seconds })
-  emit({ type: 'progress', task: 'b', detail: 'begins', seconds: 4 })
-  emit({ type: 'progress', task: 'a', detail: 'built', seconds: 23, ended: 'ok' })
+  const emit = progressPrinter(line => lines.push(line), 30)
+  for (const seconds of [0, 10, 29, 31, 50, 62]) {
+    vi.spyOn(performance, 'now').mockReturnValue(seconds * 1000)
+    for (const task of ['a', 'b', 'mirror']) emit({ type: 'progress', task, detail: `${seconds} %`, seconds })
+  }
+  emit({ type: 'progress', task: 'a', detail: 'built', seconds: 63, ended: 'ok' })
   expect(lines.map(line => line.replace(/ +\d+ s {2}/, ' '))).toEqual([
-    'a at 0',
-    'a at 11',
-    'a at 22',
-    'b begins',
-    'a built',
+    ...['a 0 %', 'b 0 %', 'mirror 0 %'],
+    ...['a 31 %; in all 29 %', 'a 62 %; in all 50 %', 'a built'],
   ])
 })
 

@@ -10,7 +10,8 @@ import { buildMirror, stepsToBuild } from '../mirror/build-mirror.ts'
 import { expectedTime } from '../mirror/progress.ts'
 import { findGoCaches, findStaleParts, removeParts, type StalePart } from '../mirror/prune.ts'
 import { refreshMirror } from '../mirror/refresh.ts'
-import { describeOrigins, findOrigins, withoutDownloads } from '../mirror/releases/downloads.ts'
+import { createRetryOffer } from '../mirror/releases/downloads.ts'
+import { describeOrigins, findOrigins, withoutDownloads } from '../mirror/releases/origins.ts'
 import type { MirrorStep } from '../mirror/step.ts'
 import { firstLabSteps, stepsOfAllVersions } from '../mirror/steps.ts'
 import { runScript, scriptCommand } from './program.ts'
@@ -132,8 +133,13 @@ async function build(refresh: boolean): Promise<number> {
   const stop = () => interrupted.abort()
   process.once('SIGINT', stop).once('SIGTERM', stop).once('SIGHUP', stop)
   try {
-    const emit = progressPrinter(line => console.log(line))
-    const options = { cacheFolder: cacheFolder(), emit, signal: interrupted.signal }
+    const emit = progressPrinter(line => console.log(line), process.stdout.isTTY ? 10 : 30)
+    const options = {
+      cacheFolder: cacheFolder(),
+      emit,
+      signal: interrupted.signal,
+      offerRetry: createRetryOffer(interrupted.signal),
+    }
     if (refresh) await refreshMirror(options, stepsOfAllVersions)
     await printOrigins(await stepsToBuild(cacheFolder(), firstLabSteps), options.signal)
     await buildMirror(options, firstLabSteps)
@@ -150,18 +156,19 @@ async function build(refresh: boolean): Promise<number> {
   }
 }
 
-const secondsBetweenLines = 10
-
-/** Plain lines: one when a task starts and ends, and one every ten seconds in between. */
-export function progressPrinter(print: (line: string) => void): Emit {
-  const printed = new Map<string, number>()
+/** Plain lines: one when a task starts and ends, and one after each wait of `quietSeconds`, however many tasks run. */
+export function progressPrinter(print: (line: string) => void, quietSeconds: number): Emit {
+  const started = new Set<string>()
+  let [lastLine, overall] = [0, '']
   return event => {
     if (event.type === 'notice') print(event.text)
     if (event.type !== 'progress') return
-    const last = printed.get(event.task)
-    if (!event.ended && last !== undefined && event.seconds - last < secondsBetweenLines) return
-    printed.set(event.task, event.seconds)
-    print(progressLine(event))
+    if (event.task === 'mirror') overall = event.detail ?? ''
+    const isRunning = started.has(event.task) && !event.ended
+    if (isRunning && performance.now() - lastLine < quietSeconds * 1000) return
+    started.add(event.task)
+    lastLine = performance.now()
+    print(progressLine(event) + (isRunning && overall && event.task !== 'mirror' ? `; in all ${overall}` : ''))
   }
 }
 

@@ -15,6 +15,8 @@ export interface Release {
   readonly versionArguments?: Readonly<Record<string, readonly string[]>>
   /** Programs that run only on hosts. All others must be static, because their images have no C library. */
   readonly mayBeDynamic?: readonly string[]
+  /** What happens without the download, as a sentence. Default: the same version is compiled. */
+  readonly fallback?: string
 }
 
 /** A release, and the programs that the mirror takes from it. */

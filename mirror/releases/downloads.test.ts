@@ -11,11 +11,13 @@ import type { Emit } from '../../engine/report/events.ts'
 import type { Files } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder, writeFolder } from '../../engine/testing/scratch.ts'
+import type { BuildOptions } from '../build-step.ts'
 import { folderOf } from '../step-key.ts'
 import { stepOf } from '../testing/fixtures.ts'
 import type { ReleasedPrograms } from './catalog.ts'
-import { describeOrigins, downloadReleases, findOrigins } from './downloads.ts'
+import { downloadReleases } from './downloads.ts'
 import { releaseLimits } from './fetch.ts'
+import { describeOrigins, findOrigins } from './origins.ts'
 import { unpackPrograms } from './unpack.ts'
 
 vi.mock('./unpack.ts', { spy: true })
@@ -47,7 +49,7 @@ async function download(
   server: string,
   differing: Partial<ReleasedPrograms> = {},
   changed = {},
-  signal = new AbortController().signal,
+  { signal = new AbortController().signal, offerRetry }: Partial<BuildOptions> = {},
 ) {
   const urls = { url: `${server}/tool.tgz`, checksumUrl: `${server}/sums` }
   const release = { product: 'tool', version: '1.2.3', format: 'archive', folder: 'bin/', programs: ['tool'] } as const
@@ -55,7 +57,7 @@ async function download(
   const limits = { ...releaseLimits, locateSeconds: 60, pauseSeconds: 0, ...changed }
   const said = [...describeOrigins(await findOrigins([step], signal, limits))]
   const emit: Emit = event => event.type === 'notice' && said.push(event.text)
-  await downloadReleases([step], { cacheFolder, emit, signal }, limits)
+  await downloadReleases([step], { cacheFolder, emit, signal, offerRetry }, limits)
   const folder = await folderOf(cacheFolder, step)
   return { files: existsSync(folder) ? readdirSync(folder) : undefined, said: said.join('\n') }
 }
@@ -113,7 +115,7 @@ test.each<[string, RequestListener, object?]>([
   ["network's login", loginPage],
   ['HTTP status 404', servingFiles({})],
   ['sums has no checksum of tool.tgz', servingFiles({ '/tool.tgz': 'x', '/sums': '' })],
-  ['no response within 0.2 s', () => undefined, { locateSeconds: 0.2 }],
+  ['no response within 0.2 s', () => undefined, { locateSeconds: 0.2, relocateOfflineSeconds: 0.2 }],
 ])('says beforehand that it will compile: %s', async (reason, respond, limits) => {
   expect(await download(await serve(respond), {}, limits)).toEqual(refused(`^To compile: tool .*${reason}`))
 })
@@ -176,7 +178,7 @@ test('Ctrl-C is no reason to compile, and the next run resumes', async () => {
   const archive = packTool()
   const server = await serveBadly(archive, (_, response) => response.write(archive.subarray(0, 9000)), false)
   const interrupt = new AbortController()
-  const first = download(server, {}, {}, interrupt.signal)
+  const first = download(server, {}, {}, { signal: interrupt.signal })
   const partial = `${await folderOf(cacheFolder, stepOf({}))}.scratch/sha256-${hash(archive)}`
   await expect.poll(() => readFileSync(partial).length).toBe(9000)
   interrupt.abort(new Error('interrupted'))
@@ -192,6 +194,42 @@ test.each(['HEAD', 'GET'])('one refused %s is no reason to compile', async metho
     else respond(request, response)
   })
   expect(await download(server)).toEqual(accepted)
+})
+
+const limiting =
+  (seconds: number): RequestListener =>
+  (_, response) =>
+    response.writeHead(429, { 'retry-after': seconds }).end()
+
+test.each<[string, RequestListener, number, object]>([
+  ['leaves its first request unanswered', () => undefined, 1, { locateSeconds: 1, relocateOfflineSeconds: 60 }],
+  ['answers 429', limiting(1), 2, {}],
+  ['asks for a longer wait than a plan has', limiting(1), 4, { locateSeconds: 1 }],
+  ['drops more connections than a request repeats', ({ socket }) => socket.destroy(), 10, {}],
+])('downloads from a server that %s', async (_, misbehave, count, limits) => {
+  const respond = serving(packTool())
+  let requests = 0
+  const server = await serve((...exchange) => (requests++ < count ? misbehave : respond)(...exchange))
+  expect(await download(server, {}, limits)).toEqual(accepted)
+})
+
+test('does not wait for a Retry-After of an hour', async () => {
+  const respond = vi.fn(limiting(3600))
+  expect(await download(await serve(respond), { checksum: 'sha256:0' })).toEqual(
+    refused('429, retry after 60 min. tool 1.2.3 is compiled instead'),
+  )
+  expect(respond).toHaveBeenCalledTimes(2)
+})
+
+test('offers to try again until the network is back, but not for a wrong release', async () => {
+  const respond = serving(packTool())
+  const offerRetry = vi.fn(async (_problem: string) => true)
+  const server = await serve((...exchange) => (offerRetry.mock.calls.length < 2 ? loginPage : respond)(...exchange))
+  const wrong = await download(await serve(respond), { version: '9.9.9' }, {}, { offerRetry })
+  expect(wrong.said).not.toMatch(/again/)
+  expect(offerRetry).not.toHaveBeenCalled()
+  expect(await download(server, {}, {}, { offerRetry })).toEqual(accepted)
+  expect(offerRetry).toHaveBeenNthCalledWith(2, expect.stringMatching(/^Cannot download tool 1.2.3 .*login/))
 })
 
 test('goes through the proxy', async () => {

@@ -13,6 +13,10 @@ import { checkPrograms, elfMagic, findMissingPrograms, unpackPrograms } from './
 export const releaseLimits = {
   /** For the first answer of all servers together. It ends before a silent resolver's 10 s, so no lookup is repeated. */
   locateSeconds: 8,
+  /** For asking again after a failure. Long enough for a `Retry-After` of a minute. */
+  relocateSeconds: 90,
+  /** The same if no server has answered, so that a missing network is known soon. */
+  relocateOfflineSeconds: 3,
   silenceSeconds: 30,
   attempts: 5,
   pauseSeconds: 1,
@@ -26,6 +30,8 @@ export const releaseLimits = {
 export interface FetchOptions extends BuildOptions {
   readonly limits: typeof releaseLimits
 }
+
+export class SlowDownload extends Error {}
 
 const gzipMagic = '\x1f\x8b'
 
@@ -62,7 +68,7 @@ async function downloadUnlessSlow(download: Download, { emit, signal, limits }: 
     const size = await sizeOf(download.file)
     // The file shrinks if a server that cannot resume starts again.
     if (Math.abs(size - before) < minBytes)
-      slow.abort(new Error(`less than ${megabytes(minBytes)} arrived in ${windowSeconds} s`))
+      slow.abort(new SlowDownload(`less than ${megabytes(minBytes)} arrived in ${windowSeconds} s`))
     before = size
   }, windowSeconds * 1000)
   try {

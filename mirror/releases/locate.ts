@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { basename } from 'node:path'
 import * as z from 'zod'
 import { type HttpResponse, httpGet, httpStream } from '../../engine/connection/http-get.ts'
-import { manifestTypes } from '../../kube/registry/client.ts'
+import { manifestTypes, RegistryError } from '../../kube/registry/client.ts'
 import { authorize } from '../../kube/registry/inspect.ts'
 import type { Release } from './catalog.ts'
 
@@ -22,6 +22,9 @@ export interface LocatedRelease {
   /** For an image, its layers from the top down. */
   readonly files: readonly ReleaseFile[]
 }
+
+/** The server has answered, and would give the same answer again. */
+export class UnusableRelease extends Error {}
 
 /** Without a `pin`, takes the checksum that the makers publish. Throws an error whose message is the reason. */
 export async function locateRelease(
@@ -43,13 +46,13 @@ type Head = Omit<HttpResponse, 'body'>
 /** Some proxies refuse HEAD, so a GET has the last word. */
 async function fetchHeaders(url: string, signal: AbortSignal): Promise<Head> {
   const head = await httpGet(url, signal, { method: 'HEAD' })
-  if (head.ok) return head
+  if (head.ok || head.status === 429) return head
   const { statusCode: status = 0, headers } = (await httpStream(url, signal)).destroy()
   return { status, ok: status === 200, headers }
 }
 
 function requireFile<Response extends Head>(response: Response): Response {
-  if (!response.ok) throw new Error(`HTTP status ${response.status}`)
+  if (!response.ok) throw new RegistryError('The release', { ...response, body: '' })
   if (response.headers['content-type']?.includes('html'))
     throw new Error("the response is a web page, perhaps the network's login")
   return response
@@ -60,13 +63,13 @@ async function fetchChecksum({ url, checksumUrl = '' }: Release, signal: AbortSi
   const text = requireFile(await httpGet(checksumUrl, signal)).body.toString()
   for (const [, hex = '', file = url] of text.matchAll(/^([\da-f]{64}|[\da-f]{128})(?: +\*?(\S+))?\s*$/gm))
     if (basename(file) === basename(url)) return `sha${hex.length * 4}:${hex}`
-  throw new Error(`${basename(checksumUrl)} has no checksum of ${basename(url)}`)
+  throw new UnusableRelease(`${basename(checksumUrl)} has no checksum of ${basename(url)}`)
 }
 
 const digest = z.string().regex(/^sha256:[\da-f]{64}$/)
 const manifest = z.object({
   manifests: z
-    .array(z.object({ digest, platform: z.object({ os: z.string(), architecture: z.string() }) }))
+    .array(z.object({ digest, platform: z.object({ os: z.string(), architecture: z.string() }).optional() }))
     .default([]),
   layers: z.array(z.object({ digest, size: z.number() })).default([]),
 })
@@ -75,19 +78,21 @@ async function locateLayers(url: string, pin: string | undefined, signal: AbortS
   const [, base = '', repository = '', tag = ''] = /^(.+?\/v2\/(.+))\/manifests\/(.+)$/.exec(url) ?? []
   const accept = manifestTypes.join(', ')
   const challenge = await httpGet(url, signal, { accept })
+  if (challenge.status === 429) requireFile(challenge)
   const authorization = challenge.status === 401 ? await authorize(challenge, repository, {}, signal) : undefined
 
   async function readManifest(reference: string, expected: string | undefined) {
     const { body } = requireFile(await httpGet(`${base}/manifests/${reference}`, signal, { accept, authorization }))
     const checksum = `sha256:${createHash('sha256').update(body).digest('hex')}`
-    if (expected && checksum !== expected) throw new Error(`the image's digest is ${checksum}, not ${expected}`)
+    if (expected && checksum !== expected)
+      throw new UnusableRelease(`the image's digest is ${checksum}, not ${expected}`)
     return { checksum, ...manifest.safeParse(JSON.parse(body.toString())).data }
   }
 
   const index = await readManifest(pin ?? tag, pin)
-  const ours = index.manifests?.find(({ platform }) => platform.os === 'linux' && platform.architecture === 'amd64')
+  const ours = index.manifests?.find(({ platform }) => platform?.os === 'linux' && platform.architecture === 'amd64')
   const { layers = [] } = ours ? await readManifest(ours.digest, ours.digest) : index
-  if (layers.length === 0) throw new Error('the image has no layers for linux/amd64')
+  if (layers.length === 0) throw new UnusableRelease('the image has no layers for linux/amd64')
   const files = layers.map(({ digest, size }) => ({
     url: `${base}/blobs/${digest}`,
     checksum: digest,
