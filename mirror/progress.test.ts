@@ -8,9 +8,9 @@ beforeEach(() => void vi.useFakeTimers({ toFake: ['performance'] }))
 /** Twenty minutes of work on an idle machine. */
 const steps = [stepOf({ name: 'long', coldSeconds: 900 }), stepOf({ name: 'short', coldSeconds: 300 })]
 
-function startBuild() {
+function startBuild(imageSeconds = 0) {
   const { emit, events } = buildOptions('/nowhere')
-  const progress = trackBuild(steps, emit, 2)
+  const progress = trackBuild(steps, emit, 2, imageSeconds)
   /** Returns the latest overall report. */
   const after = (seconds: number, task: string, fields: Partial<Progress>) => {
     vi.advanceTimersByTime(seconds * 1000)
@@ -48,4 +48,8 @@ test('passes on the events of the steps, and ends its own task', () => {
   after(1, 'long', { ended: 'failed' })
   progress.end('failed')
   expect(events.map(({ task, ended }) => `${task} ${ended}`)).toEqual(['long failed', 'mirror failed'])
+})
+
+test('the time left includes the images that follow', () => {
+  expect(startBuild(360).after(0, 'long', {})).toContain('about 26 min left with the images')
 })

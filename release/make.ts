@@ -43,7 +43,13 @@ function writeArtifacts(checkout: string, version: string): void {
   execFileSync('npm', ['pack', '--silent', '--pack-destination', out], options)
   execFileSync(
     process.execPath,
-    ['scripts/mirror.mjs', '--export', join(out, `andamio-mirror-${version}.tar`)],
+    [
+      'scripts/mirror.mjs',
+      '--export',
+      join(out, `andamio-mirror-${version}.tar`),
+      '--inventory',
+      'release/archive.yaml',
+    ],
     options,
   )
   const sums = execFileSync('sha256sum', readdirSync(out), { cwd: out })

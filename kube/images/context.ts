@@ -28,6 +28,8 @@ export interface ImageContext extends ImageSource, ImageBuild {
   readonly tag: string
   /** Set if `tag` is that of an earlier build, which the lab keeps: the tag that these sources would get. */
   readonly currentTag?: string
+  /** Set if this build needs a download: the build that a lab gets without it. See released.ts. */
+  readonly fallback?: ImageContext
   /** Images that the build takes from a registry; none if it is `FROM scratch`. */
   readonly bases: readonly BaseImage[]
   /** Files, symbolic links and empty folders that the build gets, relative to `folder`. */

@@ -33,9 +33,12 @@ const downloadFolder = (cacheFolder: string): string => join(cacheFolder, 'mirro
 const contentsFile = (cacheFolder: string, { sha256 }: MirrorArchive): string =>
   join(downloadFolder(cacheFolder), `${sha256.toLowerCase()}.json`)
 
+export const readPublishedContents = (published: MirrorArchive, cacheFolder: string): Contents | undefined =>
+  readJson(contentsFile(cacheFolder, published))
+
 /** None until the archive has been imported. */
 export function readPublishedSets(published: MirrorArchive, cacheFolder: string): readonly PartSet[] {
-  const contents = readJson<Contents>(contentsFile(cacheFolder, published))
+  const contents = readPublishedContents(published, cacheFolder)
   return contents ? setsOfArchive(contents) : []
 }
 
@@ -45,7 +48,7 @@ export async function mayContainMissing(
   missing: Missing,
   cacheFolder: string,
 ): Promise<boolean> {
-  const contents = readJson<Contents>(contentsFile(cacheFolder, published))
+  const contents = readPublishedContents(published, cacheFolder)
   if (!contents) return missing.steps.length + missing.images.length > 0
   for (const step of missing.steps) if (contents.steps[step.name] === (await keyOf(step, cacheFolder))) return true
   const fallbacks = setsOfArchive(contents).flatMap(({ parts }) =>

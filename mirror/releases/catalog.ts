@@ -13,7 +13,15 @@ export interface Release {
   readonly folder?: string
   /** The arguments with which a program prints its version. Default: `--version`. */
   readonly versionArguments?: Readonly<Record<string, readonly string[]>>
-  /** Programs that run only on hosts. All others must be static, because their images have no C library. */
+  /** The exit status after printing the version. Default: 0. */
+  readonly versionStatus?: number
+  /** Arguments around the lab's flags, with which the program parses them, prints this text and exits. */
+  readonly flagTrial?: {
+    readonly before?: readonly string[]
+    readonly after: readonly string[]
+    readonly prints: string
+  }
+  /** Programs that run only on hosts or on Debian's image. All others must be static, because their images have no C library. */
   readonly mayBeDynamic?: readonly string[]
   /** What happens without the download, as a sentence. Default: the same version is compiled. */
   readonly fallback?: string
@@ -24,6 +32,8 @@ export interface ReleasedPrograms extends Release {
   readonly programs: readonly string[]
   /** `sha256:HEX` or `sha512:HEX`; takes the place of the pin in checksums.json. */
   readonly checksum?: string
+  /** For `flagTrial`. */
+  readFlags?(): readonly string[]
 }
 
 const onGitHub = (repository: string, version: string, file: string): string =>
@@ -31,6 +41,20 @@ const onGitHub = (repository: string, version: string, file: string): string =>
 
 const archiveAt = (url: string, checksumSuffix = 'sha256') =>
   ({ format: 'archive', url, checksumUrl: `${url}.${checksumSuffix}` }) as const
+
+/** Its programs have no flag for their version. They log it, and then refuse this flag before they use the network. */
+function metallb(program: string, version: string): Layout {
+  const after = ['-tls-min-version=none']
+  return {
+    format: 'image',
+    url: `https://quay.io/v2/metallb/${program}/manifests/v${version}`,
+    versionArguments: { [program]: after },
+    versionStatus: 1,
+    flagTrial: { after, prints: 'failed to parse TLS' },
+  }
+}
+
+type Layout = Omit<Release, 'product' | 'version'>
 
 const layouts = {
   // build/lib/release.sh
@@ -79,9 +103,30 @@ const layouts = {
     url: `https://ghcr.io/v2/flannel-io/flannel/manifests/v${version}`,
     folder: 'opt/bin/',
   }),
-} satisfies Record<string, (version: string) => Omit<Release, 'product' | 'version'>>
+  // .goreleaser.yml.tmpl. Its official image has the same program, but Docker Hub limits the pulls of a classroom.
+  traefik: version => ({
+    format: 'archive',
+    url: onGitHub('traefik/traefik', version, `traefik_v${version}_linux_amd64.tar.gz`),
+    checksumUrl: onGitHub('traefik/traefik', version, `traefik_v${version}_checksums.txt`),
+    versionArguments: { traefik: ['version'] },
+    flagTrial: { before: ['healthcheck'], after: ['--ping.entrypoint=none'], prints: 'missing none entry point' },
+    mayBeDynamic: ['traefik'],
+    fallback: "conda-forge's earlier Traefik is used instead; up --update tries the download again.",
+  }),
+  // Dockerfile
+  'metrics-server': version => ({
+    format: 'image',
+    url: `https://registry.k8s.io/v2/metrics-server/metrics-server/manifests/v${version}`,
+    flagTrial: { after: ['--version'], prints: `v${version}` },
+  }),
+  // controller/Dockerfile and speaker/Dockerfile
+  'metallb-controller': version => metallb('controller', version),
+  'metallb-speaker': version => metallb('speaker', version),
+} satisfies Record<string, (version: string) => Layout>
 
-export const releaseOf = (product: keyof typeof layouts, version: string): Release => ({
+export type Product = keyof typeof layouts
+
+export const releaseOf = (product: Product, version: string): Release => ({
   product,
   version,
   ...layouts[product](version),

@@ -30,7 +30,7 @@ export const isUnreachable = (origin: Origin): boolean => 'reason' in origin && 
 /** The announcement and the build share one answer, so a silent network costs its timeout once. */
 const origins = new WeakMap<ReleasedPrograms, Promise<Origin>>()
 
-export const forgetOrigin = ({ release }: Origin): void => void origins.delete(release)
+export const forgetOrigin = ({ release }: Pick<Origin, 'release'>): void => void origins.delete(release)
 
 /** Node resolves two names at a time, and cannot exit before a queued lookup has had its turn. */
 const serversAtOnce = 2

@@ -52,29 +52,54 @@ function hides(path: string, type: string, file: string): boolean {
   return type === 'Directory' ? path === file : covers(path)
 }
 
-/** Throws unless every program is there, runs, and prints exactly the release's version. */
+/** Throws unless every program is there, runs, prints exactly the release's version, and takes the lab's flags. */
 export async function checkPrograms(release: ReleasedPrograms, out: string, signal: AbortSignal): Promise<void> {
-  const { programs, version, folder = '', versionArguments, mayBeDynamic } = release
+  const { programs, version, folder = '', versionArguments, versionStatus = 0, mayBeDynamic } = release
   const [missing] = findMissingPrograms(release, out)
   if (missing) throw new Error(`the release has no file ${folder}${missing}`)
   const exactVersion = new RegExp(`(^|\\s)v?${version.replaceAll('.', '\\.')}(\\s|$)`)
   for (const name of programs) {
     const program = join(out, name)
     await chmod(program, 0o755)
-    const lines: string[] = []
-    // Without the user's variables: etcd and the CNI plugins take their options from them.
-    const options = { env: {}, cwd: out, signal, silenceSeconds: 60, onLine: (line: string) => lines.push(line) }
-    const { code, startError } = await runProgram(program, versionArguments?.[name] ?? ['--version'], options)
-    const printed = oneLine(lines.join('\n'))
-    if (code !== 0)
-      throw new Error(
-        `${name} does not run here: ${startError?.message ?? (clip(printed, 160) || `exit status ${code}`)}`,
-      )
+    const { code, printed } = await tryProgram(program, versionArguments?.[name] ?? ['--version'], signal)
+    if (code !== versionStatus)
+      throw new Error(`${name} does not run here: ${clip(printed, 160) || `exit status ${code}`}`)
     // CoreDNS prints `CoreDNS-1.14.2`.
     if (!exactVersion.test(printed.replace(/^\w+-/, '')))
       throw new Error(`${name} prints "${clip(printed, 80)}", not version ${version}`)
     if (!mayBeDynamic?.includes(name) && (await isDynamic(program))) throw new Error(`${name} is not linked statically`)
+    await checkFlags(release, program, signal)
   }
+}
+
+async function checkFlags(
+  { flagTrial, readFlags }: ReleasedPrograms,
+  program: string,
+  signal: AbortSignal,
+): Promise<void> {
+  if (!flagTrial || !readFlags) return
+  const { before = [], after, prints } = flagTrial
+  const { printed } = await tryProgram(program, [...before, ...readFlags(), ...after], signal)
+  if (!printed.includes(prints)) throw new Error(`${basename(program)} refuses the lab's flags: ${clip(printed, 160)}`)
+}
+
+async function tryProgram(
+  program: string,
+  args: readonly string[],
+  signal: AbortSignal,
+): Promise<{ readonly code: number | null; readonly printed: string }> {
+  const lines: string[] = []
+  // Without the user's variables: etcd and the CNI plugins take their options from them.
+  const options = {
+    env: {},
+    cwd: dirname(program),
+    signal,
+    timeoutSeconds: 60,
+    graceSeconds: 1,
+    onLine: (line: string) => lines.push(line),
+  }
+  const { code, startError } = await runProgram(program, args, options)
+  return { code, printed: startError?.message ?? oneLine(lines.join('\n')) }
 }
 
 /** Whether a 64-bit ELF file has a PT_INTERP program header, which names its dynamic loader. See elf(5). */

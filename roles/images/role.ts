@@ -10,6 +10,7 @@ import { hasCode } from '../../kube/images/build-failures.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
 import { image, imageReference, labImageRegistry, selectImageRegistry } from '../../kube/images/image.ts'
 import { platformFact } from '../../kube/images/platform.ts'
+import { releasedBuildOf } from '../../kube/images/released.ts'
 import { imageId, type LabSoftware, softwareOf } from '../../kube/lab-versions.ts'
 import { uploadRemovalFact } from '../../kube/registry/builds.ts'
 import { systemImages } from '../../kube/systems/images.ts'
@@ -95,7 +96,10 @@ const isRecordable = (view: RoleView, context: ImageContext): boolean =>
 /** The image with the tag of a record, unless the user has edited its sources since. */
 export function withRecordedTag(recorded: LabSoftware['images'], context: ImageContext): ImageContext {
   const { tag = context.tag, sources = context.tag } = recorded[imageId(context)] ?? {}
-  return tag !== context.tag && sources === context.tag ? { ...context, tag, currentTag: context.tag } : context
+  if (tag === context.tag) return context
+  const released = releasedBuildOf(context)
+  if (tag === released?.tag) return released
+  return sources === context.tag ? { ...context, tag, currentTag: context.tag } : context
 }
 
 const asInLab = (view: RoleView, context: ImageContext): ImageContext =>

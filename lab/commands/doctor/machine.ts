@@ -13,6 +13,8 @@ import type { Failure } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { formatGiB } from '../../../engine/state/layout.ts'
+import { isUrl } from '../../../mirror/archive/published.ts'
+import { findUnreachableServer, probeServer } from '../../../mirror/build-servers.ts'
 import { checkCacheFolder } from '../../../mirror/cache-folder.ts'
 import { checkMachine } from '../../../mirror/debian.ts'
 import { expectedTime } from '../../../mirror/progress.ts'
@@ -20,8 +22,15 @@ import { describeOrigins, findOrigins, withoutDownloads } from '../../../mirror/
 import { describeChoice, findChoice } from '../../../providers/local/hypervisor.ts'
 import { currentValue, maxMapCount, requiredMapCount } from '../../../providers/local/shared-sysctl.ts'
 import { supportWarnings } from '../../inventory/lab-validation.ts'
+import { listAddOnDownloads } from '../../steps/sources/add-ons.ts'
 import { checkImageBuilder } from '../../steps/sources/image-builder.ts'
-import { describeImport, findArchiveToImport, planMirror, withOptionalSteps } from '../../steps/sources/mirror.ts'
+import {
+  describeImport,
+  findArchiveToImport,
+  planImages,
+  planMirror,
+  withOptionalSteps,
+} from '../../steps/sources/mirror.ts'
 
 const diskToBuild = 10 * 2 ** 30
 
@@ -85,11 +94,15 @@ export const machineChecks: readonly Check[] = [
       const [has, needs] = [formatGiB(free), formatGiB(diskToBuild)]
       const next = `Free some space there, or set XDG_CACHE_HOME to a folder on a larger disk.`
       expect(free >= diskToBuild, `${has} are free in ${cacheFolder()}, and building takes up to ${needs}`, next)
+      if (archive && isUrl(archive.archive)) await expectNetwork(() => probeServer(archive.archive, run.signal))
       if (archive) return `it will be ${describeImport(archive)}`
-      const origins = await findOrigins(missing, run.signal)
-      const time = expectedTime(withoutDownloads(missing, origins))
+      const [origins] = await Promise.all([
+        findOrigins([...missing, ...listAddOnDownloads(run)], run.signal),
+        expectNetwork(() => findUnreachableServer(missing, run.signal)),
+      ])
+      const time = expectedTime([...withoutDownloads(missing, origins), planImages(run, origins)])
       return [
-        `${missing.length} of ${steps.length} parts must still be built, which takes ${time}.`,
+        `${missing.length} of ${steps.length} parts must still be built, which takes ${time} with the images.`,
         ...describeOrigins(origins),
       ].join(' ')
     },
@@ -97,7 +110,13 @@ export const machineChecks: readonly Check[] = [
   {
     id: 'images',
     title: "The lab's images can be built",
-    look: checkImageBuilder,
+    async look(run) {
+      const verdict = await checkImageBuilder(run)
+      // A missing part of the mirror has had its own verdict.
+      const isLeft = run.lab.provider === 'local' && !run.lab.mirror && (await planMirror(run)).missing.length === 0
+      if (isLeft) await expectNetwork(() => findUnreachableServer([planImages(run)], run.signal))
+      return verdict
+    },
   },
   {
     id: 'state',
@@ -144,6 +163,13 @@ export const machineChecks: readonly Check[] = [
     look: async ({ lab }) => supportWarnings(lab).join(' ') || 'for at least 60 more days',
   },
 ]
+
+async function expectNetwork(findProblem: () => Promise<string | undefined>): Promise<void> {
+  const problem = process.env.ANDAMIO_NO_REGISTRY_CHECK ? undefined : await findProblem()
+  const next =
+    'Connect this machine, or set HTTPS_PROXY (docs/guides/network.md). Offline, import a mirror archive (docs/guides/mirror.md).'
+  expect(problem === undefined, `the lab has yet to be built, which needs the network (${problem})`, next)
+}
 
 const describeFailure = ({ message, cause }: Failure): string => `${message}${cause === undefined ? '' : `: ${cause}`}`
 

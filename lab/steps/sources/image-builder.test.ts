@@ -80,15 +80,25 @@ it('needs neither Go nor a builder with `source: upstream`', async () => {
   expect(run.view('nfs').lab.fact('builder').value).toBeDefined()
 })
 
-it('check mode reports it at the end, unless up would install what is missing', async () => {
-  const run = runOf({ check: true })
+async function noticesOf(run: Run): Promise<readonly string[]> {
+  const emit = vi.spyOn(run, 'emit')
   await imageBuilder().perform(run)
-  expect(run.reminders).toEqual([
+  return emit.mock.calls.flatMap(([event]) => (event.type === 'notice' ? event.text : []))
+}
+
+it('check mode reports it at the end, unless up would install what is missing', async () => {
+  expect(await noticesOf(runOf({ check: true }))).toEqual([
     expect.stringMatching(/^Without --check the run would fail immediately\. .*buildah: .*ENOENT/),
   ])
-  const local = runOf({ check: true, provider: 'local' })
-  await imageBuilder().perform(local)
-  expect(local.reminders).toEqual([])
+  expect(await noticesOf(runOf({ check: true, provider: 'local' }))).toEqual([])
+})
+
+it.each([
+  ['1.23.1', [expect.stringContaining('buildah 1.23 is older than 1.28')]],
+  ['1.28.2', []],
+])('says beforehand whether buildah %s is too old', async (version, notices) => {
+  program('buildah', `echo 'buildah version ${version} (image-spec 1.0.1, runtime-spec 1.0.2-dev)'`)
+  expect(await noticesOf(runOf())).toEqual(notices)
 })
 
 it('needs no image builder if the registry may have the images', async () => {

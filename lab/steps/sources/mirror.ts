@@ -36,16 +36,26 @@ import { gatewayCrds } from '../../../mirror/gateway-api.ts'
 import { crictlProgram, kubernetesPrograms } from '../../../mirror/go-modules.ts'
 import { haproxySteps } from '../../../mirror/haproxy.ts'
 import { hostImageOf, hostImages } from '../../../mirror/host-image.ts'
+import { estimateImages, type ImageCost } from '../../../mirror/image-time.ts'
 import { kernel } from '../../../mirror/kernel.ts'
 import { restoreKeptParts } from '../../../mirror/lab-links.ts'
 import { partFolder } from '../../../mirror/lab-parts.ts'
 import { expectedSeconds, expectedTime, interruptHint } from '../../../mirror/progress.ts'
-import { describeOrigins, findOrigins, withoutDownloads } from '../../../mirror/releases/origins.ts'
+import { addOnOf, addReleasedProgram, downloadAddOns, isDownloaded } from '../../../mirror/releases/add-ons.ts'
+import { createRetryOffer } from '../../../mirror/releases/downloads.ts'
+import {
+  describeOrigins,
+  findOrigins,
+  isUnreachable,
+  type Origin,
+  withoutDownloads,
+} from '../../../mirror/releases/origins.ts'
 import type { MirrorStep } from '../../../mirror/step.ts'
 import { folderOf } from '../../../mirror/step-key.ts'
 import { everyStep, mirrorSteps } from '../../../mirror/steps.ts'
-import { allImages, imagesForLab, withRecordedTag } from '../../../roles/images/role.ts'
+import { allImages, buildsInLab, imagesForLab, withRecordedTag } from '../../../roles/images/role.ts'
 import { servesGatewayApi } from '../../../systems/ingress/system.ts'
+import { chooseBuild, listAddOnDownloads } from './add-ons.ts'
 import { chooseHypervisor, withLabKernel } from './hypervisor.ts'
 import { imageCacheOf, partsOfRun, recordParts, useParts } from './parts.ts'
 import { type PartsPlan, planFallback, planParts, type Wanted } from './parts-plan.ts'
@@ -141,18 +151,46 @@ async function prepareForApps(run: Run): Promise<void> {
 /** Reports problems with the build or the hosts before the build starts, because it takes long. */
 async function announceBuild(run: Run, steps: readonly MirrorStep[]): Promise<void> {
   const missing = await stepsToBuild(cacheFolder(), steps)
-  if (missing.length === 0) return
-  if (!run.options.check) {
+  const wanted = [...missing, ...listAddOnDownloads(run)]
+  if (wanted.length > 0 && !run.options.check) {
     await throwIfBlocked(run)
-    if (!(await planFallback(run, wantedBy(run)))) await checkMachine()
+    if (missing.length > 0 && !(await planFallback(run, wantedBy(run)))) await checkMachine()
   }
   if (!run.options.traits?.buildsLab) return
-  const origins = await findOrigins(missing, run.signal)
+  const origins = await findOrigins(wanted, run.signal)
   const toBuild = withoutDownloads(missing, origins)
-  const time = toBuild.length > 0 ? [describeBuildTime(run.lab, toBuild, availableParallelism(), !hasHosts(run))] : []
+  const images = planImages(run, origins)
+  const isOffline = origins.length > 0 && origins.every(isUnreachable)
+  const time =
+    toBuild.length > 0 || images.coldSeconds >= minAnnouncedSeconds
+      ? [describeBuildTime(run.lab, toBuild, availableParallelism(), !hasHosts(run) && !isOffline, images)]
+      : []
   const text = [...time, ...describeOrigins(origins)].join(' ')
+  if (text === '') return
   // A plan is long, and people read its end.
   run.emit({ type: 'notice', level: 'info', text, ...(run.options.check && { closing: true }) })
+}
+
+/** With a finished mirror, quicker images are not worth a sentence. */
+const minAnnouncedSeconds = 60
+
+type ImageWork = ImageCost & { readonly count: number }
+
+/** The images that this machine builds for a new lab, after these downloads. */
+export function planImages(run: Run, origins: readonly Origin[] = []): ImageWork {
+  const isMissing = (image: ImageContext): boolean => !image.saved && !imageCacheOf(run.lab.source).has(image)
+  const own = buildsInLab(run.view(sharedTarget)) ? [] : imagesToBuild(run).filter(isMissing)
+  const builds = new Map(
+    own
+      .flatMap(buildsFor)
+      .filter(isMissing)
+      .map(image => [image.name, image]),
+  )
+  const cost = estimateImages([...builds.values()], image => {
+    const addOn = run.lab.source === 'mirror' ? addOnOf(image) : undefined
+    return !!addOn && (isDownloaded(addOn, cacheFolder()) || withoutDownloads([addOn], origins).length === 0)
+  })
+  return { count: own.length, ...cost }
 }
 
 async function announceImport(run: Run, archive: MirrorArchive): Promise<void> {
@@ -204,7 +242,7 @@ function imagesOfNewRegistry(run: Run): readonly ImageContext[] {
   const host = registryHost(run)
   if (host === undefined || !run.takesPart(host)) return []
   const found = run.found.get(host)?.is ?? 'absent'
-  return found === 'absent' ? imagesForLab(run.view(host)) : []
+  return found === 'absent' ? imagesForLab(run.view(host)).map(image => chooseBuild(run, image)) : []
 }
 
 export const registryHost = ({ lab }: Run): string | undefined => lab.groups.get(labRegistry.group)?.[0]
@@ -212,14 +250,24 @@ export const registryHost = ({ lab }: Run): string | undefined => lab.groups.get
 /** `--source upstream` is suggested only if it saves at least this much time. */
 const minSecondsSaved = 180
 
-/** Reports how long building the missing parts takes here, and suggests a quicker source for a new lab. */
-export function describeBuildTime(lab: LabHosts, missing: readonly MirrorStep[], cpus: number, isNew = true): string {
+/** Reports how long building the missing parts and images takes here, and suggests a quicker source for a new lab. */
+export function describeBuildTime(
+  lab: LabHosts,
+  missing: readonly MirrorStep[],
+  cpus: number,
+  suggestsUpstream = true,
+  images: ImageWork = { count: 0, coldSeconds: 0 },
+): string {
   const needed = mirrorStepsOf({ ...lab, source: 'upstream' })
   const missingWithUpstream = missing.filter(step => needed.includes(step))
-  const time = `${expectedTime(missing, cpus)} with ${counted(cpus, 'CPU')}, longer if the machine is busy`
-  const estimate = `${counted(missing.length, 'part')} of the mirror must be built first. This takes ${time}. It needs the internet, and is done once. ${interruptHint}.`
+  const time = `${expectedTime([...missing, images], cpus)} with ${counted(cpus, 'CPU')}, longer if the machine is busy`
+  const work = [
+    missing.length > 0 && `${counted(missing.length, 'part')} of the mirror`,
+    images.count > 0 && counted(images.count, 'image'),
+  ]
+  const estimate = `${work.filter(Boolean).join(' and ')} must be built first. This takes ${time}. It needs the internet, and is done once. ${interruptHint}.`
   const saved = expectedSeconds(missing, cpus) - expectedSeconds(missingWithUpstream, cpus)
-  if (!isNew || saved < minSecondsSaved) return estimate
+  if (!suggestsUpstream || saved < minSecondsSaved) return estimate
   const builds =
     missingWithUpstream.length === 0
       ? 'builds nothing'
@@ -254,7 +302,7 @@ export function mirrorStepsFor(run: Run): readonly MirrorStep[] {
   const steps = selectedApp(run.view(sharedTarget)) === undefined ? withLabKernel(run, mirrorStepsOf(run.lab)) : []
   if (run.lab.source === 'upstream') return steps
   const host = registryHost(run)
-  const images = host === undefined ? [] : allImages(run.view(host))
+  const images = host === undefined ? [] : allImages(run.view(host)).map(image => chooseBuild(run, image))
   const bases = images.flatMap(buildsFor).flatMap(({ bases }) => bases)
   const crds = servesGatewayApi(run.view(sharedTarget)) ? [gatewayCrds] : []
   return [...new Set([...steps, ...crds, ...bases.flatMap(({ reference }) => stepsForBase(reference))])]
@@ -274,6 +322,8 @@ export function buildEnvironmentOf(
     registries: () => (run.view ? readAccess(run.view(sharedTarget)).registries : {}),
     ...(lab.source === 'mirror' && {
       go: goForImages({ cacheFolder: cacheFolder(), emit, signal }),
+      addReleasedProgram: (image, into) =>
+        addReleasedProgram(image, into, { cacheFolder: cacheFolder(), emit, signal }),
       async baseFolder({ reference }) {
         const step = stepsForBase(reference).at(-1)
         return step && (stateFolder ? partFolder(cacheFolder(), stateFolder, step) : folderOf(cacheFolder(), step))
@@ -282,13 +332,14 @@ export function buildEnvironmentOf(
   }
 }
 
-/** The mirror as a resource. Its state lists the unbuilt steps, or `images` if only those need importing. */
+/** The mirror as a resource. Its state lists the unbuilt steps and `add-ons`, or `images` if only those need importing. */
 function mirrorResource(
   run: Run,
   initial: PartsPlan,
   archive: MirrorArchive | undefined,
 ): Resource<readonly string[], undefined> {
-  const options = { cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal }
+  const offerRetry = run.options.yes ? undefined : createRetryOffer(run.signal)
+  const options = { cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal, offerRetry }
   // Which parts the archive lacks is known only after its download.
   const origin = archive ? 'imported or built' : 'built'
   const isKept = (name: string) => initial.steps.some(step => step.name === name && !initial.missing.includes(step))
@@ -299,7 +350,12 @@ function mirrorResource(
     useParts(run, plan.record)
   }
   async function build(): Promise<void> {
-    const compiled = await buildMirror(options, [...new Set([...plan.steps, ...withOptionalSteps(run, plan)])])
+    await downloadAddOns(listAddOnDownloads(run), options)
+    follow(await planMirror(run))
+    const imageSeconds = planImages(run).coldSeconds
+    const compiled = await buildMirror({ ...options, imageSeconds }, [
+      ...new Set([...plan.steps, ...withOptionalSteps(run, plan)]),
+    ])
     const { stored, isUpdate } = partsOfRun(run)
     if (buildsPackages(plan) && (!stored || isUpdate)) await buildNodeTools(run)
     follow(await planMirror(run))
@@ -312,13 +368,13 @@ function mirrorResource(
     follow(fallback)
     run.remind(`The lab has the parts of an earlier release, because the current ones were not built: ${error.message}`)
   }
-  let isUnreachable = false
-  const isNeeded = async () => !isUnreachable && (await findArchiveToImport(run)) !== undefined
+  let isArchiveUnreadable = false
+  const isNeeded = async () => !isArchiveUnreadable && (await findArchiveToImport(run)) !== undefined
   /** With a complete mirror, the images can be built without the archive, even offline. */
   async function continueWithoutArchive(error: unknown): Promise<void> {
     const isUnreadable = error instanceof AndamioError && error.failure.code === 'mirror-archive-unreadable'
     if (!isUnreadable || plan.missing.length > 0) throw error
-    isUnreachable = true
+    isArchiveUnreadable = true
     const text = `${error.message}: ${error.failure.cause}. The images are built here instead.`
     run.emit({ type: 'notice', level: 'warning', text })
   }
@@ -328,13 +384,14 @@ function mirrorResource(
     probe: onOperator(async () => {
       const steps = [...new Set([...plan.steps, ...withOptionalSteps(run, plan)])]
       const names = (await stepsToBuild(cacheFolder(), steps)).map(({ name }) => name)
+      if (listAddOnDownloads(run).length > 0) names.push('add-ons')
       return present(names.length === 0 && (await isNeeded()) ? ['images'] : names)
     }),
     diff: current =>
       (current.is === 'present' ? current.state : []).map(name => ({
         attribute: name,
         before: null,
-        after: originOf(name),
+        after: name === 'add-ons' ? 'downloaded or built' : originOf(name),
       })),
     async apply() {
       await restoreKeptParts(cacheFolder(), run.stateFolder)

@@ -18,6 +18,7 @@ import type { MirrorStep } from '../../../mirror/step.ts'
 import { partOf } from '../../../mirror/step-key.ts'
 import { kernelSteps } from '../../../mirror/steps.ts'
 import { listBundledImages, withRecordedTag } from '../../../roles/images/role.ts'
+import { chooseBuild } from './add-ons.ts'
 import { imageCacheOf, partsOfRun } from './parts.ts'
 
 /** Steps for the default versions. */
@@ -112,6 +113,8 @@ function chooseImages(run: Run, sets: readonly PartSet[]): Pick<LabParts, 'image
   const hasRegistry = (run.found.get(host)?.is ?? 'absent') !== 'absent'
   const { built, official } = listBundledImages(run.view(host))
   const images = built.map(current => {
+    const chosen = chooseBuild(run, current)
+    if (chosen.fallback) return [imageId(current), { tag: chosen.tag, sources: chosen.tag }]
     const isRecorded = own !== undefined && imageId(current) in own.images
     const { tag } =
       (isRecorded ? [own] : sets)
