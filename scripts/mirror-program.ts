@@ -66,7 +66,7 @@ export function mirrorProgram(args: readonly string[]): Promise<number> {
     .addOption(
       new Option('--import <file>', 'add the contents of such an archive to the cache').conflicts(archiveConflicts),
     )
-    .option('-i, --inventory <name|file>', 'the lab that the archive is for (default: local)')
+    .option('-i, --inventory <name|file>', 'the lab that the archive is for (default: $ANDAMIO_INVENTORY, else local)')
   return runScript(program, about, args, async () => {
     const options = program.opts<MirrorOptions>()
     if (options.export !== undefined) return transfer('exportMirror', options.export, options.inventory)
@@ -83,7 +83,11 @@ export function mirrorProgram(args: readonly string[]): Promise<number> {
 }
 
 /** Runs as a playbook, because the inventory and its systems decide which images belong to a lab. */
-async function transfer(step: 'exportMirror' | 'importMirror', file: string, inventory = 'local'): Promise<number> {
+async function transfer(
+  step: 'exportMirror' | 'importMirror',
+  file: string,
+  inventory = process.env.ANDAMIO_INVENTORY || 'local',
+): Promise<number> {
   const [{ statusOf }, steps] = await Promise.all([
     import('../lab/program/playbook.ts'),
     import('../lab/commands/mirror/archive.ts'),

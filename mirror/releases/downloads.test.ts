@@ -199,7 +199,7 @@ test.each(['HEAD', 'GET'])('one refused %s is no reason to compile', async metho
 const limiting =
   (seconds: number): RequestListener =>
   (_, response) =>
-    response.writeHead(429, { 'retry-after': seconds }).end()
+    response.writeHead(429, { 'retry-after': String(seconds) }).end()
 
 test.each<[string, RequestListener, number, object]>([
   ['leaves its first request unanswered', () => undefined, 1, { locateSeconds: 1, relocateOfflineSeconds: 60 }],

@@ -68,7 +68,7 @@ function lasting(seconds: number, misbehave: (...exchange: Parameters<Fault>) =>
 
 test.each<[string, Fault]>([
   ['leaves its first request unanswered', lasting(0, () => undefined)],
-  ['answers 429 for a second', lasting(1, (_, response) => response.writeHead(429, { 'retry-after': 1 }).end())],
+  ['answers 429 for a second', lasting(1, (_, response) => response.writeHead(429, { 'retry-after': '1' }).end())],
   ['drops connections for four seconds', lasting(4, ({ socket }) => socket.destroy())],
 ])('everything is downloaded from a server that %s', async (_, fault) => {
   server.setFault(fault)
@@ -79,7 +79,7 @@ test.each<[string, Fault]>([
 })
 
 test('a terminal offers another attempt, and goes on without an answer', async () => {
-  server.setFault(lasting(600, (_, response) => response.writeHead(429, { 'retry-after': 3600 }).end()))
+  server.setFault(lasting(600, (_, response) => response.writeHead(429, { 'retry-after': '3600' }).end()))
   // The FIFO holds one answer, and never ends.
   const keys = join(home, 'keys')
   const typing = sh`mkfifo ${keys}; exec 3<>${keys}; echo yes >&3; script -qec ${sh`${download}`} /dev/null <&3`
