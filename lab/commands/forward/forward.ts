@@ -239,6 +239,7 @@ async function serveBrowsers(run: Run, watch: LabWatch, ingressHost: () => strin
   const ingress: Ingress = {
     domain,
     ca: (await loadExistingCa(run.stateFolder))?.certificate ?? '',
+    tunnel: port => run.ports.tunnel(ingressHost(), port),
     connect: port =>
       run.ports.connect(ingressHost(), port).catch((error: unknown) => {
         watch.suspectHosts()

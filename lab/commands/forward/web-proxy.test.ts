@@ -1,10 +1,18 @@
 import { once } from 'node:events'
-import { createServer, type OutgoingHttpHeaders, type RequestListener, request } from 'node:http'
+import {
+  createServer,
+  type IncomingMessage,
+  type OutgoingHttpHeaders,
+  type RequestListener,
+  request,
+  type Server,
+  ServerResponse,
+} from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { waitForResponse } from '../../../engine/connection/http-response.ts'
 import { listen } from '../../../engine/connection/testing/http.ts'
 import { openCa } from '../../../engine/pki/authority.ts'
@@ -18,21 +26,52 @@ const domain = 'lab.test'
 const authority = await openCa(folder, 'lab')
 const { certificate: cert, key } = await authority.server('ingress', [`*.${domain}`, domain])
 
-/** Port 80 redirects to HTTPS as manifests/ingress configures it, except for plain.example. */
+/** Routes on HTTP only, as a Gateway has them: plain.example except for /secure, and /plain of every host. */
+const isPlain = ({ headers, url = '' }: IncomingMessage): boolean =>
+  url.startsWith('/plain') || (headers.host === 'plain.example' && !url.startsWith('/secure'))
+
+/**
+ * Without a route, port 80 redirects to HTTPS as manifests/ingress configures it, and port 443 answers as Go's
+ * http.NotFound. `received` has what reaches the application.
+ */
 async function startProxy(respond: RequestListener, ca = authority.certificate) {
-  const secure = createTlsServer({ cert, key: key.reveal() }, respond).on('upgrade', (_, socket) => {
-    socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n')
-    socket.pipe(socket)
-  })
-  const plain = createServer(({ headers: { host }, url }, response) => {
-    if (host === 'plain.example') response.end('plain')
-    else response.writeHead(308, { location: `https://${host}${url}` }).end()
-  })
-  const ports = { 80: await listen(plain), 443: await listen(secure) }
-  const port = await listen(createWebProxy({ domain, ca, connect: async to => connect(ports[to], loopback) }))
-  const send = (headers: OutgoingHttpHeaders, body = '') =>
-    request({ host: loopback, port, method: 'POST', headers }).end(body)
-  return { send, read: async (...args: Parameters<typeof send>) => text(await waitForResponse(send(...args))) }
+  const received: string[] = []
+  function serve(server: Server, scheme: string): Promise<number> {
+    function turnAway(got: IncomingMessage, response: ServerResponse): void {
+      const location = `https://${got.headers.host}${got.url}`
+      if (scheme === 'http') response.writeHead(got.method === 'GET' ? 301 : 308, { location }).end()
+      else
+        response
+          .writeHead(404, { 'x-content-type-options': 'nosniff', 'content-length': 19 })
+          .end('404 page not found\n')
+    }
+    const hasRoute = (got: IncomingMessage): boolean => got.url !== '/none' && isPlain(got) === (scheme === 'http')
+    server.on('request', (got, response) => {
+      if (!hasRoute(got)) return turnAway(got, response)
+      if (got.url === '/.well-known/andamio-forward') return void response.writeHead(404).end()
+      received.push(`${got.method} ${scheme} ${got.url}`)
+      respond(got, response)
+    })
+    server.on('upgrade', (got, socket) => {
+      const response = new ServerResponse(got)
+      response.assignSocket(got.socket)
+      if (!hasRoute(got)) return turnAway(got, response)
+      socket.write('HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: echo\r\n\r\n')
+      socket.pipe(socket)
+    })
+    return listen(server)
+  }
+  const ports = {
+    80: await serve(createServer(), 'http'),
+    443: await serve(createTlsServer({ cert, key: key.reveal() }), 'https'),
+  }
+  const open = async (to: 80 | 443) => connect(ports[to], loopback)
+  const tunnel = vi.fn(open)
+  const port = await listen(createWebProxy({ domain, ca, connect: open, tunnel }))
+  const send = (headers: OutgoingHttpHeaders, body = '', path = '/') =>
+    request({ host: loopback, port, method: body ? 'POST' : 'GET', path, headers }).end(body)
+  const read = async (...args: Parameters<typeof send>) => text(await waitForResponse(send(...args)))
+  return { send, read, received, tunnel }
 }
 
 const host = 'shop.localhost:8800'
@@ -43,7 +82,7 @@ test('an application sees its own host and origin, and a foreign origin as it is
   )
   expect(await read({ host, origin: `http://${host}` }, 'body')).toBe('shop.lab.test https://shop.lab.test body')
   expect(await read({ host, origin: `http://${host}1` })).toContain(`http://${host}1`)
-  expect(await read({ host: 'plain.example.localhost' })).toBe('plain')
+  expect(await read({ host: 'plain.example.localhost' })).toMatch(/^plain.example /)
   expect(await read({ host: 'localhost.example' })).toContain('Use NAME.localhost')
 })
 
@@ -61,9 +100,62 @@ test('redirects, cookies and links lead back to the proxy', async () => {
   expect(await text(response)).toBe(`ñ http://${host}/a https://shop.lab.test.example`)
 })
 
-test('an upgraded connection carries data both ways', async () => {
+const routes = [
+  { host, path: '/delete?id=1', scheme: 'https' },
+  { host, path: '/plain/delete?id=1', scheme: 'http' },
+  { host: 'plain.example.localhost', path: '/delete?id=1', scheme: 'http' },
+  { host: 'plain.example.localhost', path: '/secure/delete?id=1', scheme: 'https' },
+]
+
+test.each(routes)('the application gets $host $path once, with its whole body', async ({ host, path, scheme }) => {
+  const { read, received } = await startProxy(async (got, response) => response.end(await text(got)))
+  for (const body of ['', 'small', '0123456789'.repeat(2_000_000)])
+    expect((await read({ host }, body, path)) === body).toBe(true)
+  expect(received).toEqual(['GET', 'POST', 'POST'].map(method => `${method} ${scheme} ${path}`))
+})
+
+test('a POST that is answered with a redirect to its own page is not sent again', async () => {
+  const { send } = await startProxy((_, response) =>
+    response.writeHead(302, { location: 'https://plain.example/' }).end(),
+  )
+  const { headers } = await waitForResponse(send({ host: 'plain.example.localhost' }, 'order'))
+  expect(headers.location).toBe('http://plain.example.localhost/')
+})
+
+test('a path without a route is not found, and a site on HTTPS gets plain HTTP only through SSH', async () => {
+  const { read, tunnel } = await startProxy((_, response) => response.end('served'))
+  expect(await read({ host }, '', '/none')).toBe('404 page not found\n')
+  tunnel.mockRejectedValue(new Error('administratively prohibited'))
+  expect(await read({ host }, '', '/plain')).toBe('404 page not found\n')
+})
+
+test.each(['text/html', 'text/event-stream'])('%s arrives as it is written, until the browser leaves', async type => {
+  const respond = vi.fn<RequestListener>((_, response) =>
+    response.writeHead(200, { 'content-type': type }).flushHeaders(),
+  )
+  const response = await waitForResponse((await startProxy(respond)).send({ host }))
+  const source = respond.mock.lastCall?.[1] as ServerResponse
+  source.write('<p>Loading')
+  expect(String(await once(response, 'data'))).toBe('<p>Loading')
+  response.destroy()
+  await once(source, 'close')
+})
+
+test('a download keeps its bytes and its length', async () => {
+  const file = '<a href="https://shop.lab.test">'
+  const headers = {
+    'content-type': 'text/html',
+    'content-disposition': 'attachment; filename=a.html',
+    'content-length': String(file.length),
+  }
+  const { send } = await startProxy((_, response) => response.writeHead(200, headers).end(file))
+  const response = await waitForResponse(send({ host }))
+  expect([response.headers, await text(response)]).toMatchObject([headers, file])
+})
+
+test.each(routes)('an upgraded connection to $host $path carries data both ways', async ({ host, path }) => {
   const { send } = await startProxy((_, response) => response.end())
-  const [, socket] = await once(send({ host, connection: 'upgrade', upgrade: 'echo' }), 'upgrade')
+  const [, socket] = await once(send({ host, connection: 'upgrade', upgrade: 'echo' }, '', path), 'upgrade')
   socket.write('ping')
   expect(String(await once(socket, 'data'))).toBe('ping')
 })
