@@ -21,10 +21,11 @@ type handler struct {
 	root  *os.Root
 	limit int64
 	space *space
+	hosts allowedHosts
 }
 
-func newHandler(root *os.Root, limit int64) http.Handler {
-	h := handler{root, limit, &space{folder: root.Name()}}
+func newHandler(root *os.Root, limit int64, hosts allowedHosts) http.Handler {
+	h := handler{root, limit, &space{folder: root.Name()}, hosts}
 	mux := http.NewServeMux()
 	if limit > 0 {
 		mux.HandleFunc("PUT /files/{name}", h.named(h.put))
@@ -34,9 +35,13 @@ func newHandler(root *os.Root, limit int64) http.Handler {
 	return mux
 }
 
-// named refuses anything but a plain file name before the folder is accessed.
+// named refuses a foreign Host, and anything but a plain file name, before the folder is accessed.
 func (h handler) named(next func(http.ResponseWriter, *http.Request, string) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
+		if !h.hosts.has(r.Host) {
+			http.Error(w, "this Host is no name of the lab: use an address, or add the name to the variable probe.domains", http.StatusForbidden)
+			return
+		}
 		name := r.PathValue("name")
 		if !goodName.MatchString(name) {
 			http.Error(w, "a name is letters, digits, '.', '_' and '-'", http.StatusBadRequest)

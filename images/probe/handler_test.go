@@ -18,7 +18,7 @@ func serve(t *testing.T, limit int64) (*httptest.Server, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewServer(newHandler(root, limit))
+	server := httptest.NewServer(newHandler(root, limit, allowedHosts{"Class.example"}))
 	t.Cleanup(server.Close)
 	return server, folder
 }
@@ -106,5 +106,27 @@ func TestIsHealthyWhileTheFolderCanBeWritten(t *testing.T) {
 	}
 	if answer, _ := ask(t, "GET", server.URL+"/files/none", "", ""); answer.StatusCode != 404 {
 		t.Errorf("a missing file was answered %d", answer.StatusCode)
+	}
+}
+
+func TestFilesNeedAHostOfTheLab(t *testing.T) {
+	own := `10.55.0.10:30080 [::1]:30080 [::1] localhost:30080 probe.localhost worker1:30080 probe.probe
+		probe.probe.svc PROBE.probe.svc.cluster.local.:80 cp.lab.test class.example a.class.example`
+	foreign := "other.example other.example:30080 localhost.example 127.0.0.1.example myclass.example probe.svc.example"
+	for hosts, want := range map[string][3]int{own: {201, 200, 200}, foreign: {403, 403, 200}} {
+		for _, host := range strings.Fields(hosts) {
+			server, folder := serve(t, 8)
+			status := func(method, path string) int {
+				request, answer := httptest.NewRequest(method, path, strings.NewReader("a")), httptest.NewRecorder()
+				request.Host = host
+				server.Config.Handler.ServeHTTP(answer, request)
+				return answer.Code
+			}
+			got := [3]int{status("PUT", "/files/a"), status("GET", "/files/a"), status("GET", "/healthz")}
+			_, err := os.Stat(filepath.Join(folder, "a"))
+			if got != want || (err == nil) != (hosts == own) {
+				t.Errorf("%s was answered %v, not %v; its file: %v", host, got, want, err)
+			}
+		}
 	}
 }

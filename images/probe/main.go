@@ -4,6 +4,8 @@
 //	PUT /files/NAME  stores the body; with a Content-Digest of `sha-256=:BASE64:` only a body that has it
 //	GET /files/NAME  gives it back; every answer about a file carries its Content-Digest
 //	GET /healthz     answers 200 when the folder can be written
+//
+// /files refuses a foreign Host. PROBE_DOMAINS names further domains of the lab, separated by spaces.
 package main
 
 import (
@@ -14,6 +16,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -30,7 +33,7 @@ func main() {
 	}
 	server := &http.Server{
 		Addr:              *listen,
-		Handler:           newHandler(root, *limit),
+		Handler:           newHandler(root, *limit, strings.Fields(os.Getenv("PROBE_DOMAINS"))),
 		ReadHeaderTimeout: 10 * time.Second,
 		// A slow node moves 100 MB in well under this.
 		ReadTimeout:  5 * time.Minute,

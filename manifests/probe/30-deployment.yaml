@@ -41,6 +41,12 @@ spec:
           image: <%= it.image('probe') %>
           # The image of 0.5.0 keeps its routes with a limit of 0, so a closed probe also gets an empty folder.
           args: [<%= it.probe.files ? '-folder=/data' : '-folder=/dev/shm, -limit=0' %>, -listen=:8080]
+<% if (it.probe.domains) { %>
+          # Not a flag, with which earlier images would not start.
+          env:
+            - name: PROBE_DOMAINS
+              value: <%= it.probe.domains %>
+<% } %>
           ports:
             - containerPort: 8080
           readinessProbe:

@@ -1,6 +1,8 @@
+import { usageError } from '../../engine/errors.ts'
 import type { Check } from '../../engine/play/checks.ts'
 import { expectVolumeBound } from '../../kube/checks/cluster-reader.ts'
 import { defineSystem } from '../../kube/systems/system.ts'
+import { domainOf, ingressVars } from '../../roles/load-balancer/ingress-vars.ts'
 import { manifests } from '../../roles/manifests/role.ts'
 import { nodePorts } from './node-port.ts'
 import { probe, transfers } from './transfers.ts'
@@ -25,8 +27,21 @@ export default defineSystem({
   vars: {
     /** False closes the routes that read and write files without a login; `verify` then tests no transfers. */
     files: true,
+    /** DNS names by which clients may reach these routes, with their subdomains; addresses and the lab's own names always work. */
+    domains: [] as readonly string[],
   },
-  use: ({ files }, view) =>
-    view.varsOf(manifests).folders.includes(probe.folder) ? { needs: { storage: true }, data: { files } } : undefined,
+  use({ files, domains }, view) {
+    if (!view.varsOf(manifests).folders.includes(probe.folder)) return undefined
+    const invalid = domains.find(domain => !/^([\w-]+\.)*[a-z][\w-]*$/i.test(domain))
+    if (invalid !== undefined)
+      throw usageError({
+        message: `${JSON.stringify(invalid)} is not a DNS name`,
+        place: 'vars.probe.domains',
+        next: 'Write it like lab.example.org, without a scheme, a port or a wildcard.',
+      })
+    // The image knows the default domain.
+    const others = [domainOf(view), ...domains].filter(domain => domain !== ingressVars.domain)
+    return { needs: { storage: true }, data: { files, domains: others.join(' ') } }
+  },
   checks: ({ vars }) => [nodePorts, volumeBound, ...(vars.files ? transferChecks : [])],
 })

@@ -12,6 +12,8 @@ import { describeRequestError, readBodyPrefix, sendRequest } from '../../kube/ch
 import { storagePathOf } from '../../roles/manifests/role.ts'
 
 const limitMs = 180_000
+/** A node's address may be a DNS name, which the probe would refuse. */
+const hostHeader = { Host: 'probe' }
 
 /** Read from the cluster, because the probe gives its usual ports to apps that want them. */
 async function nodePortOf(run: Run, name: string): Promise<number> {
@@ -98,6 +100,7 @@ async function nodesWithPods(run: Run): Promise<string[]> {
 
 async function put(url: string, bytes: TestBytes, sha256: string, run: Run): Promise<void> {
   const headers = {
+    ...hostHeader,
     'Content-Digest': `sha-256=:${sha256}:`,
     'Content-Type': 'application/octet-stream',
     'Content-Length': bytes.length,
@@ -109,7 +112,7 @@ async function put(url: string, bytes: TestBytes, sha256: string, run: Run): Pro
 
 /** Reads in chunks. The check fails if the received data has another SHA-256 (base64). */
 export async function expectChecksum(url: string, sha256: string, run: Run): Promise<void> {
-  const response = await sendRequest('GET', url, { limitMs, run })
+  const response = await sendRequest('GET', url, { headers: hostHeader, limitMs, run })
   if (response.statusCode !== 200) expect(false, `GET ${url}: ${response.statusCode} ${await readBodyPrefix(response)}`)
   const hash = createHash('sha256')
   let bytes = 0
