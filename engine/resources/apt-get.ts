@@ -1,4 +1,5 @@
 import { AndamioError, exitCode } from '../errors.ts'
+import { describeHeldLock } from '../process/apt-lock.ts'
 import { notYet, pollUntil } from '../process/poll.ts'
 import type { HostShell } from '../resource/host-shell.ts'
 import { withOutputPipe } from '../shell/output-pipe.ts'
@@ -11,12 +12,12 @@ const limitSeconds = 600
 const environment = `export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 APT_LISTCHANGES_FRONTEND=none`
 const keepConfiguration = ['--force-confdef', '--force-confold']
 /** Otherwise apt takes an unknown name with `.` or `+` as a regular expression, and acts on all that match. */
-export const exactNames: readonly string[] = ['-o', 'APT::Cmd::Pattern-Only=true']
+const exactNames: readonly string[] = ['-o', 'APT::Cmd::Pattern-Only=true']
 const settings = [
   '-q',
   '-y',
   ...exactNames,
-  // apt names the holder of its lock only on a terminal. So let it fail at once; `withRetries` does the waiting.
+  // apt names the holder of its lock only on a terminal. So let it fail at once; `runWhenUnlocked` does the waiting.
   ...['-o', 'DPkg::Lock::Timeout=0'],
   ...keepConfiguration.flatMap(option => ['-o', `Dpkg::Options::=${option}`]),
   ...['-o', 'Dpkg::Use-Pty=0'],
@@ -35,7 +36,7 @@ export interface AptResult {
 export async function aptGet(on: HostShell, args: readonly string[], what: string): Promise<AptResult> {
   const command = (retries: number) => sh`apt-get ${settings} -o Acquire::Retries=${retries} ${args}`
   // Try once without retries to report the cause early: apt retries silently, for minutes.
-  const result = await withRetries(on, withEc2MirrorTimeout(command(0), args[0] === 'update'), what)
+  const result = await runWhenUnlocked(on, withEc2MirrorTimeout(command(0), args[0] === 'update'), what)
   if (result.code === 0) return result
   const [, url = '', cause] = fetchFailed.exec(result.output) ?? []
   if (result.code === timedOut || regionalFailure.test(result.output)) await switchToMainArchive(on)
@@ -43,7 +44,7 @@ export async function aptGet(on: HostShell, args: readonly string[], what: strin
   else on.waiting('the package servers', 1800, cause)
   if (url.endsWith('.deb') && /^(Hash Sum mismatch|File has unexpected size)/.test(cause ?? ''))
     await replaceLists(on, url)
-  return withRetries(on, command(5), what)
+  return runWhenUnlocked(on, command(5), what)
 }
 
 /** Ubuntu's images for EC2 use a mirror of their region, which at times stalls or answers 503 for hours. */
@@ -67,7 +68,7 @@ async function switchToMainArchive(on: HostShell): Promise<void> {
 [ -n "$files" ] && sed -E -i.andamio.orig ${`s,${regionalMirror},//\\1,g`} $files &&
   apt-get ${settings} -o APT::Update::Error-Mode=any -o APT::Get::List-Cleanup=0 update ||
   { for file in $files; do mv "$file.andamio.orig" "$file"; done; false; }; }`
-  await withRetries(on, script, "switch to Ubuntu's main archive")
+  await runWhenUnlocked(on, script, "switch to Ubuntu's main archive")
 }
 
 /** apt ignores package lists that are older than its cached ones, such as the mirror's after an upgrade rollback. */
@@ -89,13 +90,18 @@ export async function repairDpkg(on: HostShell): Promise<void> {
   const script = sh`
 set -- /var/lib/dpkg/updates/[0-9]*
 if [ -e "$1" ] || [ -n "$(dpkg --audit)" ]; then dpkg --configure -a ${keepConfiguration}; fi`
-  throwIfAptFailed(on, await withRetries(on, script, 'finish interrupted package work'), 'dpkg --configure -a')
+  throwIfAptFailed(on, await runWhenUnlocked(on, script, 'finish interrupted package work'), 'dpkg --configure -a')
 }
+
+/** A mirror may have been built by a clock that is ahead of the host's. Lists that have expired are still refused. */
+const anyFutureDate = `Acquire::Max-FutureTime=${10 * 365 * 24 * 3600}`
 
 /** Fetches the lists of all repositories, or of one, given by its file. Fails if any list cannot be fetched. */
 export function fetchLists(on: HostShell, only?: string): Promise<AptResult> {
   const limited =
-    only === undefined ? [] : [`Dir::Etc::sourcelist=${only}`, 'Dir::Etc::sourceparts=-', 'APT::Get::List-Cleanup=0']
+    only === undefined
+      ? []
+      : [`Dir::Etc::sourcelist=${only}`, 'Dir::Etc::sourceparts=-', 'APT::Get::List-Cleanup=0', anyFutureDate]
   const options = ['APT::Update::Error-Mode=any', ...limited].flatMap(option => ['-o', option])
   return aptGet(on, ['update', ...options], 'fetch package lists')
 }
@@ -109,8 +115,17 @@ export async function purge(on: HostShell, names: readonly string[]): Promise<vo
   // Without names, dpkg-query lists every package.
   if (names.length === 0) return
   const script = sh`set -- $(dpkg-query -W -f='\${binary:Package} ' -- ${names}); [ $# = 0 ] || dpkg --purge -- "$@"`
-  const result = await withRetries(on, script, `remove ${names.join(' ')}`)
+  const result = await runWhenUnlocked(on, script, `remove ${names.join(' ')}`)
   throwIfAptFailed(on, result, `dpkg --purge ${names.join(' ')}`)
+}
+
+export async function aptMark(
+  on: HostShell,
+  mark: 'hold' | 'unhold' | 'auto' | 'manual',
+  names: readonly string[],
+): Promise<void> {
+  const command = `apt-mark ${mark} ${names.join(' ')}`
+  throwIfAptFailed(on, await runWhenUnlocked(on, sh`apt-mark ${exactNames} ${mark} -- ${names}`, command), command)
 }
 
 export function throwIfAptFailed(on: HostShell, { code, output }: AptResult, command: string): void {
@@ -135,15 +150,8 @@ function adviseOn(output: string, host: string): string {
   return 'Fix the first error above, then run again.'
 }
 
-/** Messages about locks of apt, `apt-get update` and dpkg itself. */
-const lockErrors = [
-  /Could not get lock (?<lock>\S+?)\.? It is held by process (?<pid>\d+) \((?<name>[^)]*)\)/,
-  /(?<lock>dpkg (frontend|database) lock) was locked by another process with pid (?<pid>\d+)/,
-  /Could not get lock (?<lock>\S+)/,
-  /Unable to acquire the dpkg frontend lock \((?<lock>[^)]*)\)/,
-]
-
-function withRetries(on: HostShell, command: string, what: string): Promise<AptResult> {
+/** Runs a script that calls apt or dpkg, and repeats it while it fails on one of their locks. Throws `apt-locked`. */
+export function runWhenUnlocked(on: HostShell, command: string, what: string): Promise<AptResult> {
   // Capture the status: the caller decides whether to wait, to fetch lists or to fail.
   const script = `${environment}\nset +e; output=$( ${withOutputPipe(command)} ); printf '%s\\n%s\\n' "$?" "$output"`
   const onWait = (holder: string) => on.waiting('the package lock', limitSeconds, holder)
@@ -152,10 +160,8 @@ function withRetries(on: HostShell, command: string, what: string): Promise<AptR
     const stdout = await on.run(script, { what, timeoutSeconds: 1800 })
     const [code = '', ...lines] = stdout.split('\n')
     const result = { code: Number(code), output: lines.join('\n') }
-    const lock = lockErrors.map(pattern => result.output.match(pattern)?.groups).find(Boolean)
-    if (result.code === 0 || !lock) return result
-    const holder = lock.pid ? `process ${lock.pid} (${lock.name ?? 'dpkg'})` : 'another process'
-    return notYet(`${lock.lock}, held by ${holder}`)
+    const holder = result.code !== 0 && describeHeldLock(result.output)
+    return holder ? notYet(holder) : result
   })
 }
 

@@ -4,7 +4,8 @@ import type { HostWriter } from '../resource/host.ts'
 import { type Eventual, Late } from '../resource/late.ts'
 import type { Absent, Present, Ref, Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
-import { type AptResult, aptGet, exactNames, fetchLists, purge, repairDpkg, throwIfAptFailed } from './apt-get.ts'
+import { type AptResult, aptGet, aptMark, fetchLists, purge, repairDpkg, throwIfAptFailed } from './apt-get.ts'
+import { replaceListsWith } from './apt-repository.ts'
 import { compare } from './content.ts'
 import {
   checkPackage,
@@ -94,8 +95,7 @@ export function aptPackages(
         : undefined,
     apply: async (on, current) => {
       await install(on, wanted, current, flags)
-      if (automatic(current).length > 0)
-        await on.run(sh`apt-mark manual ${automatic(current)}`, { what: 'mark packages as manually installed' })
+      if (automatic(current).length > 0) await aptMark(on, 'manual', automatic(current))
     },
   }
   return resource
@@ -191,11 +191,13 @@ async function install(
     updateResult = await fetchLists(on)
     result = await attempt()
   }
+  const names = missing.map(({ name }) => name)
+  if (result.code !== 0 && missingBuildErrors.test(result.output) && (await replaceListsWith(on, names)))
+    result = await attempt()
   if (missing.some(({ deb }) => deb)) await on.run(sh`rm -r ${debFolder}`, { what: 'remove downloaded packages' })
   if (result.code === 0) return
   const removed = removedBy(result)
-  if (removed.length > 0)
-    throw new AndamioError({ place: on.host, ...wouldRemove(missing.map(({ name }) => name).join(', '), removed) })
+  if (removed.length > 0) throw new AndamioError({ place: on.host, ...wouldRemove(names.join(', '), removed) })
   if (updateResult && staleListErrors.test(result.output)) throwIfAptFailed(on, updateResult, 'apt-get update')
   throwIfAptFailed(on, result, command)
 }
@@ -228,6 +230,9 @@ function removedBy({ output }: AptResult): readonly string[] {
 /** apt's errors if it does not know a package, or if its version is no longer in the repository. */
 const staleListErrors =
   /Unable to locate package|no installation candidate|was not found|not installable|unmet dependencies|Failed to fetch|Hash Sum mismatch|invalid for APT::Default-Release/
+
+/** The lists lack the version that is wanted, or have one that the repository lacks. */
+const missingBuildErrors = /^E: (Version .* was not found|Failed to fetch \S+\.deb +404 )/m
 
 /** Whether a repository was added or changed after the last update of the lists. */
 async function areListsStale(on: HostWriter): Promise<boolean> {
@@ -282,9 +287,6 @@ function hold(names: readonly string[], held: boolean): Resource<PackagesState> 
       const found = names.map(name => [name, current.is === 'present' && (current.state[name]?.held ?? false)])
       return compare(desired, Object.fromEntries(found))
     },
-    apply: async on => {
-      const verb = held ? 'hold' : 'unhold'
-      await on.run(sh`apt-mark ${exactNames} ${verb} -- ${names}`, { what: `${verb} ${names.join(' ')}` })
-    },
+    apply: on => aptMark(on, held ? 'hold' : 'unhold', names),
   }
 }

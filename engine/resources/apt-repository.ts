@@ -1,11 +1,12 @@
 import { readFileSync } from 'node:fs'
 import { AndamioError } from '../errors.ts'
 import type { Failure } from '../report/events.ts'
+import type { HostShell } from '../resource/host-shell.ts'
 import { type Eventual, known, Late } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { present, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
-import { aptUpdate } from './apt-get.ts'
+import { aptUpdate, fetchLists } from './apt-get.ts'
 import { compare, removal } from './content.ts'
 import {
   obstaclesAt,
@@ -152,6 +153,37 @@ function renderPin({ packages, priority, origin }: NonNullable<AptRepositoryOpti
 /** The shell expands the pattern; apt has escaped all special characters in names. */
 const dropLists = (list: string): string => sh`cd /var/lib/apt/lists && rm -f -- ${list}*`
 
+async function readSource(on: HostShell, name: string): Promise<AptSource | undefined> {
+  const text = await on.run(sh`cat -- ${sourcesFile(name)} 2>/dev/null || :`, { what: `read apt repository ${name}` })
+  const { URIs: uri, Suites: suite } = Object.fromEntries(text.split('\n').map(line => line.split(': ')))
+  return uri && suite ? { name, uri, suite, components: [] } : undefined
+}
+
+const listRepositoriesScript = sh`for file in /etc/apt/sources.list.d/*.sources; do
+  name=$(basename "$file" .sources)
+  if grep -qsxF "Signed-By: /etc/apt/keyrings/$name.asc" "$file"; then echo "$name"; fi
+done`
+
+/**
+ * Takes the lists that each `aptRepository` with one of these packages serves now, and returns whether there was one.
+ * `apt-get update` silently keeps lists with a later date, and a lab may change to a mirror that was built earlier.
+ */
+export async function replaceListsWith(on: HostShell, packages: readonly string[]): Promise<boolean> {
+  const what = `find the repositories of ${packages.join(' ')}`
+  const offers = await on.run(sh`apt-cache madison -- ${packages}`, { what })
+  let hasReplaced = false
+  for (const name of (await on.run(listRepositoriesScript, { what })).split('\n').filter(Boolean)) {
+    const source = await readSource(on, name)
+    if (!source || !offers.includes(` ${source.uri.replace(/\/$/, '')} `)) continue
+    // A repository that is out of reach keeps its lists.
+    if ((await fetchLists(on, sourcesFile(name))).code !== 0) continue
+    await on.run(dropLists(listName(source)), { what: `drop the lists of ${name}` })
+    await aptUpdate(on, sourcesFile(name))
+    hasReplaced = true
+  }
+  return hasReplaced
+}
+
 /** Removes a repository with its key and its pin. Its packages stay. */
 export function aptRepositoryAbsent(name: string): Resource<RepositoryState> {
   const files = [sourcesFile(checkRepository(name)), pinFile(name), keyringFile(name)]
@@ -167,14 +199,9 @@ export function aptRepositoryAbsent(name: string): Resource<RepositoryState> {
       return findMissingPrerequisite(`apt-repository ${name}`, lacks, will)
     },
     apply: async on => {
-      const text = await on.run(sh`cat -- ${sourcesFile(name)} 2>/dev/null || :`, {
-        what: `read apt repository ${name}`,
-      })
-      const { URIs: uri, Suites: suite } = Object.fromEntries(text.split('\n').map(line => line.split(': ')))
+      const source = await readSource(on, name)
       // Remove the package lists first: their names are derived from the sources file.
-      if (uri && suite) {
-        await on.run(dropLists(listName({ name, uri, suite, components: [] })), { what: `drop the lists of ${name}` })
-      }
+      if (source) await on.run(dropLists(listName(source)), { what: `drop the lists of ${name}` })
       await on.run(sh`rm -f -- ${files}`, { what: `remove apt repository ${name}` })
     },
   }

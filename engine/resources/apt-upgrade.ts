@@ -11,7 +11,7 @@ import {
   type WillChange,
 } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
-import { aptGet, aptUpdate, listsMarker, repairDpkg, throwIfAptFailed } from './apt-get.ts'
+import { aptGet, aptMark, aptUpdate, listsMarker, repairDpkg, throwIfAptFailed } from './apt-get.ts'
 import { compare } from './content.ts'
 import { checkPackage, noCacheOptions } from './dpkg-probe.ts'
 import { mayAlterPackages, whyUnpredictable } from './prerequisites.ts'
@@ -71,7 +71,7 @@ export function aptUpgrade({ only, maxAgeHours = 24 }: AptUpgradeOptions = {}): 
         ...versions,
       ]
       const result = await aptGet(on, args, `upgrade ${versions.length} packages`)
-      if (automatic) await on.run(sh`apt-mark auto ${automatic.split('\n')}`, { what: "restore apt's marks" })
+      if (automatic) await aptMark(on, 'auto', automatic.split('\n'))
       throwIfAptFailed(on, result, 'apt-get upgrade')
     },
   }

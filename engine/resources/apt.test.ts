@@ -1,9 +1,10 @@
-import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
+import { beforeAll, expect, onTestFinished, test } from 'vitest'
 import { Late } from '../resource/late.ts'
 import { type AnyResource, absent, present } from '../resource/resource.ts'
 import { aptGet } from './apt-get.ts'
 import { aptHold, aptHoldAbsent, aptPackages, aptPackagesAbsent } from './apt-packages.ts'
 import { aptRepository, aptRepositoryAbsent } from './apt-repository.ts'
+import { whileLocked } from './testing/apt-lock.ts'
 import { assertResourceContract, probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 
@@ -239,25 +240,14 @@ const applying = async (wish: AnyResource): Promise<unknown> =>
 
 test.each<[string, string, () => Promise<unknown>]>([
   ['/var/lib/dpkg/lock-frontend', 'apt-get', () => aptGet(root().writer, ['install', 'andamio-base'], 'install')],
+  ['/var/lib/dpkg/lock-frontend', 'apt-mark hold', () => applying(aptHold(['andamio-base']))],
+  ['/var/lib/dpkg/lock', 'apt-mark unhold', () => applying(aptHoldAbsent(['andamio-base']))],
   ['/var/lib/dpkg/lock-frontend', 'dpkg', () => applying(aptPackagesAbsent(['andamio-base']))],
   ['/var/lib/apt/lists/lock', 'apt-get update', () => applying(repository())],
 ])('the holder of %s is waited for and named by %s', async (lock, program, act) => {
   if (program === 'apt-get') await root().sh('dpkg --purge andamio-tool andamio-base')
   if (program === 'apt-get update') await root().sh('rm -f /var/lib/apt/lists/*Release')
-  // apt respects only fcntl locks; one file signals that the lock is held, and another that a wait was reported.
-  await root().sh(`rm -f /srv/held /srv/seen; cat >/srv/hold <<'END'
-use Fcntl; open(F, ">>", $ARGV[0]) or die; my $lock = pack("s s x4 q q i", F_WRLCK, 0, 0, 0, 0);
-fcntl(F, F_SETLK, $lock) or die; open(R, ">", "/srv/held"); close R;
-for (1..500) { exit 0 if -e "/srv/seen"; select(undef, undef, undef, 0.05) } exit 1;
-END`)
-  const holder = root().connection.exec(`perl /srv/hold ${lock}`, { timeoutSeconds: 30 })
-  await root().sh('for _ in $(seq 200); do [ -e /srv/held ] || sleep 0.05; done')
-  const waitsBefore = root().waits.length
-  const applied = act()
-  await vi.waitUntil(() => root().waits.length > waitsBefore, { timeout: 30_000 })
-  await root().sh(': >/srv/seen')
-  await applied
-  expect((await holder).code).toBe(0)
+  await whileLocked(root(), lock, act)
   expect(root().waits.at(-1)).toMatch(/^the package lock: .*lock.*, held by process \d+/)
 })
 

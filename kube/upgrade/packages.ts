@@ -1,7 +1,8 @@
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { type Answer, present, type Resource } from '../../engine/resource/resource.ts'
-import { aptGet, aptUpdate, repairDpkg, throwIfAptFailed } from '../../engine/resources/apt-get.ts'
+import { aptGet, aptMark, aptUpdate, repairDpkg, throwIfAptFailed } from '../../engine/resources/apt-get.ts'
 import { type AptPackage, aptPackages } from '../../engine/resources/apt-packages.ts'
+import { replaceListsWith } from '../../engine/resources/apt-repository.ts'
 import { dpkgProbe, type PackagesState } from '../../engine/resources/dpkg-probe.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { nodePaths } from '../kubeadm/config.ts'
@@ -40,11 +41,14 @@ export async function installHeld(on: HostShell, names: readonly Program[], vers
   const command = `apt-get install ${packages.join(' ')}`
   const install = () => aptGet(on, ['install', ...flags, '--', ...packages], command)
   await repairDpkg(on)
-  if ((await install()).code !== 0) {
+  let result = await install()
+  if (result.code !== 0) {
     await aptUpdate(on, '/etc/apt/sources.list.d/kubernetes.sources')
-    throwIfAptFailed(on, await install(), command)
+    result = await install()
   }
-  await on.run(sh`apt-mark hold -- ${names}`, { what: `hold ${names.join(' ')}` })
+  if (result.code !== 0 && (await replaceListsWith(on, names))) result = await install()
+  throwIfAptFailed(on, result, command)
+  await aptMark(on, 'hold', names)
 }
 
 /**

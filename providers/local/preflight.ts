@@ -2,6 +2,7 @@ import { access, constants, mkdir, readFile, stat } from 'node:fs/promises'
 import { release as kernelRelease } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
+import { retryWhileLocked } from '../../engine/process/apt-lock.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import { type DebianRelease, debianReleases } from '../../engine/provider/apt-sources.ts'
 import type { Emit, Failure } from '../../engine/report/events.ts'
@@ -92,7 +93,7 @@ export async function installLocalPackages(packages: readonly string[], emit: Em
     const script = sh`export DEBIAN_FRONTEND=noninteractive
 install() { ${aptInstallCommand} -qq ${packages}; }
 install || { apt-get update -qq || :; install; }`
-    await runLocalScript(task, script, { timeoutSeconds: 3 * lockLimitSeconds })
+    await retryWhileLocked(() => runLocalScript(task, script, { timeoutSeconds: 3 * lockLimitSeconds }))
     progress('ok')
   } catch (error) {
     progress('failed')
