@@ -48,6 +48,10 @@ test('an ordinary user of Linux gets local hosts unless Docker works', async () 
   expect(await choose('up', { whyNotLocal: undefined })).toBe('docker')
 })
 
+test('env chooses as up --check does, and leaves the default as it is', async () => {
+  expect([await choose('env'), await choose('down')]).toEqual(['docker', 'local'])
+})
+
 const cause = 'permission denied while trying to connect to the Docker daemon socket'
 const outsideGroup: Machine = {
   ...mac,

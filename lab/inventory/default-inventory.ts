@@ -105,11 +105,13 @@ async function confirmSelected(selected: string, stderr: Output, { changesLab }:
 }
 
 /** Asks neither the user nor Docker, and is false in doubt. */
-async function isImplied({ inventory, isMachineDefault }: Options): Promise<boolean> {
+async function isImplied({ inventory, isFromVariable, isMachineDefault }: Options): Promise<boolean> {
   const is = (other: string): boolean => isSameInventory(inventory, other)
   const { ANDAMIO_INVENTORY: selected } = process.env
   if (selected && !is(selected)) return false
   if (findProjectInventory()) return is(projectInventory) && optsIn(await readProjectInventory())
+  // A user who has typed --inventory keeps it, because the default may change.
+  if (!isFromVariable && !isMachineDefault) return false
   if (isRoot() && whyUnsupported() === undefined) return is(defaultInventory)
   const marked = findMarkedInventory()
   if (marked) return is(marked)
