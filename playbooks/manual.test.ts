@@ -16,7 +16,7 @@ const pages = [...list('', false), ...list('docs/', true), ...list('rubrics/', t
 )
 
 const start =
-  /(?:^\s*|&& |\bif |\bsudo |=\S+ )(?:npx andamio +([\w-]+)|npx zx (?:playbooks|scripts)\/([\w-]+)\.mjs)(.*)/
+  /(?:^\s*|&& |\bif |\bsudo |=\S+ )(?:(?:npx )?andamio +([\w-]+)|npx zx (?:playbooks|scripts)\/([\w-]+)\.mjs)(.*)/
 const otherProgram = /^\s*(curl|docker|git|helm|kubectl|node|npm|npx|resolvectl|rsync|scp|ssh|sudo) \S/
 
 /** In a block with prompts, the other lines are output. */
@@ -24,12 +24,13 @@ function listCommandLines(page: string): readonly string[] {
   const blocks = [...page.matchAll(/^ *```.*\n([\s\S]*?)^ *```/gm)].map(([, block = '']) => block)
   return blocks
     .flatMap(block => block.match(/(?<=^\$ ).*/gm) ?? block.split('\n'))
+    .map(line => line.replace(/^(?:eval "|\w+=)\$\((.*?)\)"?/, '$1'))
     .filter(line => start.test(line) || otherProgram.test(line))
 }
 
 /** Splits as a shell does, up to a comment, a redirection or the next command. */
 function splitArguments(text: string): readonly string[] {
-  const words = text.match(/(?:'[^']*'|"[^"]*"|[^\s'";])+|;/g) ?? []
+  const words = text.match(/(?:\$\([^)]*\)|'[^']*'|"[^"]*"|[^\s'";])+|;/g) ?? []
   const end = words.findIndex(word => /^(#|;|&|\||\d?[<>])/.test(word))
   return words.slice(0, end < 0 ? undefined : end).map(word => word.replace(/(['"])(.*?)\1/g, '$2'))
 }
