@@ -1,0 +1,40 @@
+/**
+ * Compares `kubectl get nodes` after `andamio env` with the bare program, which gets one kubeconfig file. The runs
+ * alternate. Needs an idle machine with a running lab; under a minute.
+ *
+ *   eval "$(npx andamio env)" && npx tsx bench/env.ts
+ */
+import assert from 'node:assert'
+import { execFileSync } from 'node:child_process'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpus, tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { terminalLayout } from '../kube/terminal.ts'
+import { figure } from '../test/support/log.ts'
+import { median } from './results.ts'
+
+const { ANDAMIO_ENV } = process.env
+assert(ANDAMIO_ENV, 'First run: eval "$(npx andamio env)"')
+const [warmUps, rounds] = [2, 31]
+
+function measure(program: string, env: NodeJS.ProcessEnv = {}): number {
+  const began = performance.now()
+  execFileSync(program, ['get', 'nodes'], { env: { ...process.env, ...env }, stdio: 'pipe' })
+  return Math.round(performance.now() - began) / 1000
+}
+
+const folder = mkdtempSync(join(tmpdir(), 'andamio-bench-'))
+try {
+  const bare = { KUBECONFIG: join(folder, 'config'), KUBECACHEDIR: join(folder, 'cache') }
+  writeFileSync(bare.KUBECONFIG, execFileSync('kubectl', ['config', 'view', '--minify', '--raw']), { mode: 0o600 })
+  const [program] = readFileSync(terminalLayout(ANDAMIO_ENV).program, 'utf8').split('\n')
+  assert(program, 'This machine has no kubectl.')
+  const measureBoth = () => ({ env: measure('kubectl'), bare: measure(program, bare) })
+  const runs = Array.from({ length: warmUps + rounds }, measureBoth).slice(warmUps)
+  const seconds = { env: median(runs.map(run => run.env)), bare: median(runs.map(run => run.bare)) }
+  const ratio = seconds.env / seconds.bare
+  console.log(JSON.stringify({ cpus: `${cpus().length} × ${cpus()[0]?.model}`, rounds, seconds, ratio }, undefined, 2))
+  figure('kubectl get nodes after env', ratio, { atMost: 1.3 }, "times the bare program's")
+} finally {
+  rmSync(folder, { recursive: true })
+}
