@@ -73,6 +73,10 @@ describe('options', () => {
     ['--hcekc', "unknown option '--hcekc'", '--check'],
     ['--what', "unknown option '--what'", '--help'],
     ['-x', "unknown option '-x'", '--help'],
+    ['ec2', 'too many arguments', '--inventory ec2?'],
+    ['worker1 worker2', 'too many arguments', '--limit worker1,worker2?'],
+    ['--dry-run=client', 'unknown option', '--check?'],
+    ['--provider docker', 'unknown option', '--inventory?'],
     ['check', 'too many arguments', '--help'],
     ['--limit', "option '-l, --limit <hosts>' argument missing", '--help'],
     ['--limit --check', 'a value is missing before it', '--help'],
@@ -102,6 +106,20 @@ describe('options', () => {
     const more = { uses: ['inventory', 'yes'], extraOptions: [{ flags: '--purge', help: 'data, too' }] } as const
     expect(parse('--purge --yes', more)).toMatchObject({ yes: true, extra: { purge: true }, values: {} })
     expect(refusal('--check', more).exit).toBe(64)
+  })
+
+  it('take --dry-run as --check, and refuse it where it would be a real run', () => {
+    expect(read('--dry-run')).toMatchObject({ values: { check: true } })
+    expect(read('--dry-run', { uses: ['yes'] })).toHaveProperty('refused')
+    const extraOptions = [{ flags: '--dry-run', help: "a playbook's own" }]
+    expect(read('--dry-run', { extraOptions })).toEqual({ values: { dryRun: true }, args: [] })
+  })
+
+  it('begin the help with the everyday flags', () => {
+    const [first = ''] = helpOf({ extraOptions: [{ flags: '--own', help: '' }] }).split('More options:')
+    expect(first.match(/(?<=^ {2}(-\w, )?)--\w+/gm)?.join(' ')).toBe(
+      '--inventory --check --diff --yes --limit --verbose --own --help',
+    )
   })
 
   it('print usage, examples and exit codes with --help', () => {

@@ -34,6 +34,23 @@ test('refuses an unknown command, and suggests the closest one', () => {
   expect(execFileSync(process.execPath, [cli, '--version'], { encoding: 'utf8' })).toMatch(/^\d+\.\d+\.\d+\n$/)
 })
 
+test.each([
+  ['start', 'did you mean up?'],
+  ['destroy --yes', 'did you mean down? (remove the lab)'],
+  ['delete pod web', 'did you mean kubectl?'],
+  ['-i ec2 up', 'options follow the command'],
+])('`%s` gets a hint, and runs nothing', (line, hint) => {
+  expect(run(...line.split(' '))).toMatchObject({ status: 64, stdout: '', stderr: expect.stringContaining(hint) })
+})
+
+test('`version` prints the version', () => expect(run('version').stdout).toMatch(/^\d+\.\d+\.\d+\n$/))
+
+test.each([
+  ['up --source ', 'mirror\nupstream\n'],
+  ['test --prov', '--provider\n'],
+  ['exec all -- ls --in', ''],
+])('completes `%s`', (line, candidates) => expect(run('__complete', ...line.split(' ')).stdout).toBe(candidates))
+
 const folder = useEmptyFolder()
 
 test.each([

@@ -21,6 +21,7 @@ async function kubectl(line: string, port = 1): Promise<string> {
 }
 
 test('the namespace, users and contexts last, also at a new address, and KUBECONFIG is left alone', async () => {
+  vi.spyOn(process.stderr, 'write').mockReturnValue(true)
   vi.stubEnv('KUBECONFIG', join(folder, 'other'))
   await kubectl('config set-context --current --namespace=dev')
   expect(await kubectl('config view --minify')).toContain('namespace: dev')

@@ -1,14 +1,16 @@
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, readFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { serve } from '../../../engine/connection/testing/http.ts'
+import { partialRun } from '../../../engine/play/testing/partial-run.ts'
+import { present } from '../../../engine/resource/resource.ts'
 import { needs } from '../../../engine/testing/needs.ts'
 import { useEmptyFolder, writeFolder } from '../../../engine/testing/scratch.ts'
 import { sha256Of } from '../../../kube/manifest/read/download.ts'
 import { versions } from '../../../kube/versions.ts'
 import { aptPaths } from '../../../mirror/apt.ts'
-import { installKubectl } from './kubectl-program.ts'
+import { chooseKubectl, installKubectl } from './kubectl-program.ts'
 
 const cache = useEmptyFolder()
 beforeEach(() => {
@@ -47,4 +49,30 @@ test.runIf(needs('dpkg-deb'))("the mirror's package needs no download", async ()
     stdio: 'pipe',
   })
   expect(readFileSync(await installKubectl(version, new AbortController().signal), 'utf8')).toBe('packaged')
+})
+
+/** The installed program answers as `kubectl version --client` does. */
+function choose(installed: string) {
+  writeFileSync(join(cache, 'kubectl'), `#!/bin/sh\necho Client Version: ${installed}\n`, { mode: 0o755 })
+  vi.stubEnv('PATH', cache).stubEnv('ANDAMIO_DOWNLOADS', 'off')
+  const reach = () => ({ readOn: async () => present('kubeadm\t1.36.3-1.1') })
+  return chooseKubectl(partialRun({ reach, signal: new AbortController().signal }), 'cp')
+}
+
+test.each([
+  ['v1.34.9', 'andamio/kubectl/1.36.3/kubectl'],
+  ['v1.35.0', 'kubectl'],
+  ['v1.37.1-eks', 'kubectl'],
+  ['v1.38.0', 'andamio/kubectl/1.36.3/kubectl'],
+  ['unknown', 'kubectl'],
+])('with %s installed, a cluster of 1.36 gets %s', async (installed, path) => {
+  await install('kubectl')
+  expect(await choose(installed)).toEqual({ program: join(cache, path) })
+})
+
+test('an unsupported kubectl is used, with a warning, if there is no other', async () => {
+  expect(await choose('v1.32.4')).toEqual({
+    program: join(cache, 'kubectl'),
+    problem: expect.stringContaining('1.32.4 does not support'),
+  })
 })
