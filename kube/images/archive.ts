@@ -30,7 +30,7 @@ export interface SavedImage extends ArchivedImage {
 const savedManifest = z
   .array(z.object({ Config: z.string(), RepoTags: z.array(z.string()).nullish(), Layers: z.array(z.string()) }))
   .min(1)
-const imageConfig = z.object({
+export const imageConfig = z.object({
   os: z.string(),
   architecture: z.string(),
   rootfs: z.object({ diff_ids: z.array(z.string()) }),
@@ -39,7 +39,7 @@ const imageConfig = z.object({
 const plainLayer = 'application/vnd.oci.image.layer.v1.tar'
 const compressionByMagic: Readonly<Record<string, string>> = { '1f8b08': '+gzip', '28b52f': '+zstd' }
 const maxJsonBytes = 2 ** 20
-const tarOptions = { strict: true, maxReadSize: 256 * 1024 }
+export const tarOptions = { strict: true, maxReadSize: 256 * 1024 }
 
 export const invalidArchive = (file: string, cause: string): AndamioError =>
   usageError({
@@ -66,7 +66,11 @@ export async function scanArchive(file: string): Promise<readonly ArchivedImage[
   })
   const find = (path: string): Member => {
     const member = members.get(links.get(normalize(path)) ?? normalize(path))
-    if (!member) throw invalidArchive(file, `it has no ${path}: it is truncated, or was not written by docker save`)
+    if (!member)
+      throw invalidArchive(
+        file,
+        `it has no ${path}: it is truncated, or was not written by docker save (docker export writes no image)`,
+      )
     return member
   }
   const parse = <T>(schema: z.ZodType<T>, path: string): T => {
@@ -117,7 +121,7 @@ function readMember(entry: ReadEntry, done: (member: Member) => void): void {
 }
 
 /** Throws `image-platform` unless the image runs on nodes of this platform. */
-export function assertImagePlatform(image: SavedImage, platform: string): void {
+export function assertImagePlatform(image: Pick<SavedImage, 'archive' | 'platform'>, platform: string): void {
   if (`${platform}/`.startsWith(`${image.platform}/`)) return
   throw usageError({
     code: 'image-platform',
@@ -128,7 +132,10 @@ export function assertImagePlatform(image: SavedImage, platform: string): void {
 }
 
 /** Unpacks one image below `scratch`. */
-export async function loadImage({ archive, config, layers }: SavedImage, scratch: string): Promise<Image> {
+export async function loadImage(
+  { archive, config, layers }: Omit<SavedImage, 'name'>,
+  scratch: string,
+): Promise<Image> {
   const { extract } = await import('tar')
   const parts = [config, ...layers]
   const cwd = join(scratch, 'archive')

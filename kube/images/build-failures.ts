@@ -52,7 +52,7 @@ export function pullFailed(pull: Pull, stderr: readonly string[]): AndamioError 
     return fail(
       'registry-rate-limit',
       `${machine} has reached the rate limit of ${registry}`,
-      `Run up again later, or ${login} for a higher limit. Finished images are kept.`,
+      `Run the command again later, or ${login} for a higher limit. Finished images are kept.`,
     )
   if (otherPlatform.test(output))
     return fail('image-platform', `it does not exist for ${platform}`, 'Use a base image that supports this platform.')
@@ -63,6 +63,6 @@ export function pullFailed(pull: Pull, stderr: readonly string[]): AndamioError 
   return fail(
     'registry-unreachable',
     `${machine} got no valid response from ${registry}`,
-    `Check its network connection and run up again. ${pull.alternative}`,
+    `Check its network connection and run the command again. ${pull.alternative}`,
   )
 }

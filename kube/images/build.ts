@@ -63,7 +63,7 @@ export async function withBuiltImage(
 }
 
 /** Not in /tmp, which may be in memory. No reboot empties the cache, so this removes what killed builds have left. */
-async function createBuildFolder(): Promise<string> {
+export async function createBuildFolder(): Promise<string> {
   const parent = join(cacheFolder(), 'builds')
   await mkdir(parent, { recursive: true, mode: 0o700 })
   for (const name of await readdir(parent)) {

@@ -194,7 +194,7 @@ export function followBuild(file: string, stages: Stages, onStep: (step: BuildSt
         message: `${current?.detail ?? 'buildah'} failed`,
         place: line === undefined ? file : `${file}:${line}`,
         stderr: lines,
-        next: `Fix the error above and run up again.${advice}`,
+        next: `Fix the error above and run the command again.${advice}`,
       })
     },
   }

@@ -248,7 +248,7 @@ async function explainExhaustion(
   if (!(error instanceof AndamioError)) return error
   const output = outputOf(error).join('\n')
   const next = (field: string) =>
-    `Give ${on.host} more ${field}, or put a larger host into the group builder, and run up again. Finished images are kept.`
+    `Give ${on.host} more ${field}, or put a larger host into the group builder, and run the command again. Finished images are kept.`
   if (output.includes(outOfMemory))
     return new AndamioError({
       ...error.failure,

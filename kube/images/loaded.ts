@@ -50,16 +50,11 @@ export function parseName(written: string): string {
   })
 }
 
-/** Throws `image-name`. The cluster's images are refused with any tag, because an upgrade changes it. */
-export function refuseLabImage(name: string, addonImages: readonly string[]): void {
-  const isOfCluster = Object.values(clusterImages).map(stripTag).includes(stripTag(name))
-  if (!isOfCluster && !addonImages.includes(name) && !name.toLowerCase().startsWith(`${labRegistry.name}/`)) return
-  throw usageError({
-    code: 'image-name',
-    message: `${shortenName(name)} is reserved for the lab's own images`,
-    next: 'Give your image another name: -t NAME',
-  })
-}
+/** The cluster's images count with any tag, because an upgrade changes it. */
+export const isLabImage = (name: string, addonImages: readonly string[]): boolean =>
+  name.toLowerCase().startsWith(`${labRegistry.name}/`) ||
+  Object.values(clusterImages).map(stripTag).includes(stripTag(name)) ||
+  addonImages.includes(name)
 
 /** Both fields become paths on the registry's host. The digest is that of the manifest. */
 const version = z.object({ name: z.string().refine(isLoadable), digest: z.string().regex(/^sha256:[0-9a-f]{64}$/) })

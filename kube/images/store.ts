@@ -138,7 +138,7 @@ function toBuildahError(error: unknown, args: readonly string[]): unknown {
     message: `buildah ${args[0]} failed`,
     place: `buildah ${args.join(' ')}`,
     stderr: error.failure.stderr?.filter(isBuildahOutput) ?? [],
-    next: 'Fix the error above and run up again.',
+    next: 'Fix the error above and run the command again.',
   })
 }
 

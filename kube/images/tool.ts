@@ -44,7 +44,7 @@ export async function runTool(program: string, args: readonly string[], options:
     message: `${program} ${args[0]} failed${code === null ? '' : ` with status ${code}`}`,
     place: [program, ...args].join(' '),
     stderr: [...lastLines(stdout), ...lastLines(stderr)],
-    next: 'Run that command to see its whole output, fix the cause, and run up again.',
+    next: 'Run that command to see its whole output, fix the cause, and run the command again.',
   })
 }
 

@@ -52,7 +52,11 @@ interface Request {
   readonly repository: string
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: { readonly content: Buffer } | Blob
+  readonly onSent?: OnSent | undefined
 }
+
+/** Called with the number of bytes that are done since its last call. It may throw to end the push. */
+export type OnSent = (bytes: number) => void
 
 interface Response {
   readonly status: number
@@ -132,9 +136,22 @@ export class RegistryClient {
     return sha256(body)
   }
 
+  /** For a registry that serves manifests itself, as the lab's does. */
+  async manifestOf(repository: string, reference: string): Promise<Image['manifest']> {
+    const path = `/v2/${repository}/manifests/${reference}`
+    const response = await this.#call({
+      method: 'GET',
+      path,
+      repository,
+      headers: { accept: manifestTypes.join(', ') },
+    })
+    const { headers, body } = this.#expect(isSuccess, `read ${repository}:${reference}`, response)
+    return { mediaType: headers['content-type'] ?? '', content: Buffer.from(body), digest: sha256(body) }
+  }
+
   /** Uploads missing blobs and then the manifest, so that a tag never names an incomplete image. */
-  async push(repository: string, tag: string, { manifest, blobs }: Image): Promise<void> {
-    for (const blob of blobs) await this.#pushBlob(repository, blob)
+  async push(repository: string, tag: string, { manifest, blobs }: Image, onSent?: OnSent): Promise<void> {
+    for (const blob of blobs) await this.#pushBlob(repository, blob, onSent)
     const response = await this.#call({
       method: 'PUT',
       path: `/v2/${repository}/manifests/${tag}`,
@@ -149,18 +166,18 @@ export class RegistryClient {
     this.#agent.destroy()
   }
 
-  async #pushBlob(repository: string, blob: Blob): Promise<void> {
+  async #pushBlob(repository: string, blob: Blob, onSent?: OnSent): Promise<void> {
     const what = `push ${blob.digest} of ${repository}`
     const existing = await this.#call({ method: 'HEAD', path: `/v2/${repository}/blobs/${blob.digest}`, repository })
     // Registries with blobs in cloud storage answer with a redirect.
-    if (isFound(existing)) return
+    if (isFound(existing)) return onSent?.(blob.bytes)
     this.#expect(isMissing, what, existing)
     const started = await this.#call({ method: 'POST', path: `/v2/${repository}/blobs/uploads/`, repository })
     const upload = this.#locationIn(this.#expect(isSuccess, what, started))
     const digest = `digest=${encodeURIComponent(blob.digest)}`
     const path = withQuery(upload, digest)
     const headers = { 'content-type': 'application/octet-stream' }
-    this.#expect(isSuccess, what, await this.#call({ method: 'PUT', path, repository, headers, body: blob }))
+    this.#expect(isSuccess, what, await this.#call({ method: 'PUT', path, repository, headers, body: blob, onSent }))
   }
 
   #followRedirect(response: Response, request: Omit<Request, 'method' | 'path'>): Promise<Response> {
@@ -204,7 +221,7 @@ export class RegistryClient {
     return canRetry ? this.#sendAuthorized(request, challenges + 1) : response
   }
 
-  #send({ method, path, headers, body }: Request): Promise<Response> {
+  #send({ method, path, headers, body, onSent }: Request): Promise<Response> {
     const content = body && 'content' in body ? body.content : Buffer.alloc(0)
     const length = body && 'file' in body ? body.bytes : content.length
     return new Promise((resolve, reject) => {
@@ -219,7 +236,11 @@ export class RegistryClient {
       })
       call.on('timeout', () => call.destroy(new Error(`the registry did not answer for ${this.#idleSeconds} s`)))
       call.on('error', reject)
-      if (body && 'file' in body) sendFile(body.file, call).catch(reject)
+      if (body && 'file' in body)
+        sendFile(body.file, call, onSent).catch(error => {
+          reject(error)
+          call.destroy()
+        })
       else call.end(content)
     })
   }
@@ -274,12 +295,13 @@ function retryAfterSeconds({ 'retry-after': value, date }: http.IncomingHttpHead
 }
 
 /** Writes a file of any size into a stream and ends it. Rejects if either fails. */
-async function sendFile(file: string, into: Writable): Promise<void> {
+async function sendFile(file: string, into: Writable, onSent?: OnSent): Promise<void> {
   for await (const piece of readChunks(file)) {
     // The callback means that the stream no longer needs the buffer.
     await new Promise<void>((resolve, reject) => {
       into.write(piece, error => (error ? reject(error) : resolve()))
     })
+    onSent?.(piece.length)
   }
   into.end()
 }

@@ -25,20 +25,31 @@ const descriptor = z.object({
   size: z.number(),
   platform: z.object({ os: z.string(), architecture: z.string() }).optional(),
 })
-const index = z.object({ manifests: z.array(descriptor).min(1) })
+const index = z.object({
+  manifests: z.array(descriptor.extend({ annotations: z.record(z.string(), z.string()).nullish() })).min(1),
+})
 const manifest = z.object({ config: descriptor, layers: z.array(descriptor) })
 export type Descriptor = z.infer<typeof descriptor>
 
 /**
  * Reads the image for `platform` from an OCI image layout, the folder format that docker, podman and buildah write.
- * Nested indexes, as from Docker's containerd store, are followed.
+ * Nested indexes, as from Docker's containerd store, are followed. `name` selects one of several images.
  */
-export async function readImage(folder: string, platform: string): Promise<Image> {
-  let chosen = choose(index.parse(await readJson(join(folder, 'index.json'))).manifests, platform)
+export async function readImage(folder: string, platform: string, name?: string): Promise<Image> {
+  const entries = (await readIndex(folder)).filter(entry => name === undefined || entry.name === name)
+  let chosen = choose(entries, platform)
   while (chosen.mediaType.includes('index') || chosen.mediaType.includes('manifest.list')) {
     chosen = choose(index.parse(await readJson(blobFile(folder, chosen.digest))).manifests, platform)
   }
   return imageOf(folder, chosen)
+}
+
+/** The entries of a layout. A name may be a whole reference, only a tag, or empty. */
+export async function readIndex(folder: string): Promise<readonly (Descriptor & { readonly name: string })[]> {
+  return index.parse(await readJson(join(folder, 'index.json'))).manifests.map(({ annotations, ...entry }) => ({
+    ...entry,
+    name: annotations?.['io.containerd.image.name'] ?? annotations?.['org.opencontainers.image.ref.name'] ?? '',
+  }))
 }
 
 /** The image with this manifest. */

@@ -6,7 +6,7 @@ import { type Answer, absent, present, unknown } from '../../engine/resource/res
 import type { Secret } from '../../engine/shell/secret.ts'
 import { LoginRefused } from './authorization.ts'
 import { type BuildRef, recordBuild } from './builds.ts'
-import { RegistryClient, RegistryError } from './client.ts'
+import { type OnSent, RegistryClient, RegistryError } from './client.ts'
 import { labRegistry, registryAccess } from './identity.ts'
 import type { Image } from './oci-layout.ts'
 
@@ -14,7 +14,7 @@ import type { Image } from './oci-layout.ts'
  * The lab's registry. Reads use the read-only listener; the password is only used for pushes. If the registry cannot be
  * reached and has no configuration on the host, it is absent.
  */
-export const registry: ApiTarget<RegistryReader, RegistryWriter> = {
+export const registry: ApiTarget<RegistryReader, LabRegistryWriter> = {
   name: 'registry',
   group: labRegistry.group,
   async open(lab) {
@@ -49,7 +49,7 @@ interface RegistryConnection {
 function createSession(
   lab: Reach,
   { host, address, tunnel, ca, password }: RegistryConnection,
-): ApiSession<RegistryReader, RegistryWriter> {
+): ApiSession<RegistryReader, LabRegistryWriter> {
   const { name, user, pullPort, pushPort } = labRegistry
   const endpointAt = (port: number) => ({ address, name, ca, port, tunnel: tunnel && (() => tunnel(port, 'among')) })
   const puller = new RegistryClient(endpointAt(pullPort))
@@ -68,6 +68,7 @@ function createSession(
     },
     writerFor: () => ({
       ...retryingWriter(pusher, lab.signal),
+      manifestOf: (repository, reference) => puller.manifestOf(repository, reference),
       async record({ name, tag }) {
         // Errors are ignored here: the next probe reports an unreachable registry.
         const digest = await puller.digestOf(name, tag).catch(() => undefined)
@@ -88,18 +89,20 @@ export interface RegistryReader {
 }
 
 export interface RegistryWriter {
-  push(repository: string, tag: string, image: Image): Promise<void>
+  push(repository: string, tag: string, image: Image, onSent?: OnSent): Promise<void>
   /** Marks a pushed image as a build, which the lab's registry may remove when it is old. */
   record?(build: BuildRef): Promise<void>
 }
+
+interface LabRegistryWriter extends RegistryWriter, Pick<RegistryClient, 'manifestOf'> {}
 
 /**
  * Retries if that may help: a registry that was just restarted may not listen yet, and a public one may send
  * Retry-After. Blobs that were uploaded before are not sent again.
  */
 export const retryingWriter = (client: RegistryClient, signal: AbortSignal): RegistryWriter => ({
-  push: (repository, tag, image) =>
-    pRetry(() => client.push(repository, tag, image), {
+  push: (repository, tag, image, onSent) =>
+    pRetry(() => client.push(repository, tag, image, onSent), {
       retries: 4,
       minTimeout: 500,
       signal,

@@ -10,6 +10,7 @@ import type { Output } from '../../engine/report/failures.ts'
 import { didYouMean } from '../../engine/suggest.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
+import { listLoadedNames } from '../../kube/images/loaded.ts'
 import type { Catalog } from '../../kube/manifest/catalog.ts'
 import type { BuildOf } from '../../kube/manifest/lint/dockerfiles.ts'
 import type { Finding } from '../../kube/manifest/lint/finding.ts'
@@ -179,7 +180,10 @@ const describeApps = (apps: readonly App[], images: readonly AppImageUse[], warn
     async perform(run) {
       for (const app of apps) {
         const { name, requires = [] } = app.system
-        const origins = describeOrigins(images.filter(({ declared }) => declared.bundle.system === name))
+        const origins = describeOrigins(
+          images.filter(({ declared }) => declared.bundle.system === name),
+          listLoadedNames(run.stateFolder),
+        )
         const text = `App ${name}: ${[...new Set(app.notes), ...origins].join('\n')}`
         run.emit({ type: 'notice', level: 'info', text, data: { app: name, requires: [...requires] } })
       }

@@ -8,10 +8,11 @@ import type { Failure, UnsentNotice } from '../../engine/report/events.ts'
 import { counted } from '../../engine/report/text.ts'
 import { cluster } from '../../kube/api/cluster.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
+import { listLoadedNames } from '../../kube/images/loaded.ts'
 import { type Finding, mergeRepeats, placeOf } from '../../kube/manifest/lint/finding.ts'
 import { readText } from '../../kube/manifest/read/files.ts'
 import { assertNoMistakes } from '../../kube/manifest/read/parsed.ts'
-import type { AppImageUse } from './lab-images.ts'
+import { type AppImageUse, isLoaded } from './lab-images.ts'
 import { findUnavailableImages, selectExternalImages } from './lab-registries.ts'
 import { findResourceShortage } from './resource-requests.ts'
 
@@ -86,8 +87,10 @@ type Unbuilt = ReadonlyMap<string, { readonly advice: UnsentNotice; readonly fix
 
 /** If a registry lacks an unbuilt image, reports that finding, with the fix from `unbuilt`, instead of the advice. */
 function report(run: Run, findings: readonly Finding[], unbuilt: Unbuilt = new Map()): void {
+  const loaded = listLoadedNames(run.stateFolder)
   for (const [image, { advice }] of unbuilt)
-    if (!findings.some(({ unknownImage }) => unknownImage === image)) run.emit(advice)
+    if (!isLoaded({ written: image }, loaded) && !findings.some(({ unknownImage }) => unknownImage === image))
+      run.emit(advice)
   const withFixes = findings.map(finding => {
     const { fix } = unbuilt.get(finding.unknownImage ?? '') ?? {}
     return fix

@@ -2,6 +2,7 @@ import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { findMirrorBaseImage } from '../../kube/images/base-images.ts'
 import { registryOf } from '../../kube/images/build-failures.ts'
 import { normalizeImageName } from '../../kube/images/dockerfile.ts'
+import { qualifyName } from '../../kube/images/loaded.ts'
 import { type Declared, indexBy } from '../../kube/manifest/catalog.ts'
 import { type BuildOf, imageOf, readDockerfileOf } from '../../kube/manifest/lint/dockerfiles.ts'
 import type { Finding } from '../../kube/manifest/lint/finding.ts'
@@ -58,8 +59,20 @@ export function listImageUses(
 export const namesOf = (uses: readonly AppImageUse[]): string =>
   [...new Set(uses.map(({ written }) => written))].join(', ')
 
+/** Builds do not see loaded images. */
+export const isLoaded = (
+  { dockerfile, written }: Pick<AppImageUse, 'dockerfile' | 'written'>,
+  loaded: readonly string[],
+): boolean => !dockerfile && loaded.includes(qualifyName(written) ?? '')
+
 /** `pulls postgres:16, node:20-alpine from docker.io`. */
-export const describeOrigins = (uses: readonly AppImageUse[]): readonly string[] =>
-  [...indexBy(uses, use => [use.isMirrored ? '' : registryOf(use.reference)])].map(([registry, registryUses]) =>
-    registry ? `pulls ${namesOf(registryUses)} from ${registry}` : `takes ${namesOf(registryUses)} from the mirror`,
-  )
+export function describeOrigins(uses: readonly AppImageUse[], loaded: readonly string[]): readonly string[] {
+  const own = uses.filter(use => isLoaded(use, loaded))
+  const others = uses.filter(use => !own.includes(use))
+  return [
+    ...(own.length > 0 ? [`takes ${namesOf(own)} from your loaded images`] : []),
+    ...[...indexBy(others, use => [use.isMirrored ? '' : registryOf(use.reference)])].map(([registry, registryUses]) =>
+      registry ? `pulls ${namesOf(registryUses)} from ${registry}` : `takes ${namesOf(registryUses)} from the mirror`,
+    ),
+  ]
+}

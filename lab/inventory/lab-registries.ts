@@ -18,6 +18,7 @@ import { BuildCache } from '../../kube/images/build-cache.ts'
 import { registryOf } from '../../kube/images/build-failures.ts'
 import { normalizeImageName } from '../../kube/images/dockerfile.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
+import { listLoadedNames } from '../../kube/images/loaded.ts'
 import { hasPulled } from '../../kube/images/pulled-bases.ts'
 import { type Declared, indexBy } from '../../kube/manifest/catalog.ts'
 import { imageOf } from '../../kube/manifest/lint/dockerfiles.ts'
@@ -31,7 +32,7 @@ import { systemsOf } from '../../kube/systems/system.ts'
 import { originsFrom, upstreamOrigins, vendors } from '../../kube/upstream.ts'
 import { readAccess, type UpstreamAccess } from '../../kube/upstream-access.ts'
 import { platformOf } from '../../roles/images/role.ts'
-import { type AppImageUse, namesOf } from './lab-images.ts'
+import { type AppImageUse, isLoaded, namesOf } from './lab-images.ts'
 import { findPlatform } from './platform.ts'
 
 /** Timeout for all requests together. */
@@ -48,9 +49,14 @@ type Availability =
   | { readonly is: 'unreachable' | 'unknown'; readonly why: string }
 
 /** Selects the images to look up in registries. With `source: upstream`, upstream-checks.ts covers base images. */
-export function selectExternalImages({ options, lab }: Run, uses: readonly AppImageUse[]): readonly AppImageUse[] {
+export function selectExternalImages(
+  { options, lab, stateFolder }: Run,
+  uses: readonly AppImageUse[],
+): readonly AppImageUse[] {
   if (!options.traits?.buildsLab || process.env.ANDAMIO_NO_REGISTRY_CHECK) return []
+  const loaded = listLoadedNames(stateFolder)
   return uses
+    .filter(use => !isLoaded(use, loaded))
     .filter(
       ({ isNeeded, isMirrored, reference }) => isNeeded && !isMirrored && !isInternalRegistry(registryOf(reference)),
     )

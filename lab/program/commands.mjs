@@ -45,6 +45,11 @@ export const commands = {
     ),
   }),
   ...group('Application', {
+    image: playbook(
+      'build or load an image, for pods that you start with kubectl',
+      () => import('../commands/image/image.ts'),
+      { ignoresApps: true },
+    ),
     logs: playbook("follow the logs of an app's pods", () => import('../commands/logs/logs.ts')),
     restart: playbook('replace all pods of a system or app', () => import('../commands/restart/restart.ts')),
     forward: playbook('forward local ports to the lab', () => import('../commands/forward/forward.ts')),

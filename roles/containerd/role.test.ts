@@ -135,3 +135,27 @@ test('the assertion reports a missing package, in dash and bash', async () => {
     expect(found).toMatch(/^containerd\.io none: - -, schema \S+$/)
   }
 })
+
+test("only a registry with a loaded image gets the lab's registry, before its mirror", () => {
+  const hostsOf = (name: string, loaded: readonly string[]) =>
+    changesOnEmptyHost(
+      resourcesOf(containerd, { host: 'cp', facts: { ...facts, 'loaded images': loaded } }),
+      `file ${certs}/${name}/hosts.toml`,
+    )
+  expect(hostsOf('registry.k8s.io', ['ghcr.io/ana/web:1'])).toEqual(hostsOf('registry.k8s.io', []))
+  expect(Object.values(hostsOf('ghcr.io', ['ghcr.io/ana/web:1']))).toContain(
+    contentHash(`server = "https://ghcr.io"
+
+[host."https://10.55.0.15:5000/v2/loaded/ghcr.io"]
+capabilities = ["pull", "resolve"]
+ca = "${certs}/registry.lab.internal/ca.crt"
+override_path = true
+dial_timeout = "3s"
+
+[host."https://10.55.0.1:5000/v2/ghcr.io"]
+capabilities = ["pull", "resolve"]
+ca = "${certs}/ghcr.io/ca.crt"
+override_path = true
+`),
+  )
+})

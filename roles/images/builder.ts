@@ -15,6 +15,7 @@ import type { ImageContext } from '../../kube/images/context.ts'
 import type { Destination } from '../../kube/images/host-build.ts'
 import { imageReference, selectImageRegistry } from '../../kube/images/image.ts'
 import { platformFor } from '../../kube/images/platform.ts'
+import type { BuildRef } from '../../kube/registry/builds.ts'
 import { type ExternalRegistry, readRegistryCredentials } from '../../kube/registry/external.ts'
 import { labRegistry, registryAccess } from '../../kube/registry/identity.ts'
 
@@ -24,14 +25,19 @@ export const builderGroup = 'builder'
 export const builderFact = defineFact<BuildInLab>('builder')
 
 /** Builds and pushes an image for the play on `target`. Returns false if this machine must build it instead. */
-export type BuildInLab = (image: ImageContext, registry: ExternalRegistry, target: string) => Promise<boolean>
+export type BuildInLab = (
+  image: ImageContext,
+  registry: ExternalRegistry,
+  target: string,
+  pushAs?: BuildRef,
+) => Promise<boolean>
 
 /** Falls back to building on this machine if no host can build, for example because Docker Hub is unreachable. */
 export const buildInLab =
   (run: Run): BuildInLab =>
-  async (image, registry, target) => {
+  async (image, registry, target, pushAs = image) => {
     try {
-      await build(run, image, await destinationOf(run, image, registry), target)
+      await build(run, image, await destinationOf(run, pushAs, registry), target)
       return true
     } catch (error) {
       if (!hasCode(error, 'builder-unfit', 'registry-unreachable')) throw error
@@ -105,7 +111,7 @@ async function writerOn(run: Run, host: string): Promise<HostWriter> {
   })
 }
 
-async function destinationOf(run: Run, image: ImageContext, registry: ExternalRegistry): Promise<Destination> {
+async function destinationOf(run: Run, image: BuildRef, registry: ExternalRegistry): Promise<Destination> {
   const imageRegistry = selectImageRegistry(registry)
   const { hint } = imageRegistry
   if (registry.registry !== '')

@@ -13,6 +13,7 @@ import { hasCluster } from '../../inventory/own-roles.ts'
 import { findUnserved } from '../../steps/apps/unserved.ts'
 import { adviseOnCluster } from '../../steps/cluster/manual-cluster.ts'
 import type { Cause } from './causes.ts'
+import { findMissingImages } from './images.ts'
 import { findOutages, type PlaysOfUp } from './outages.ts'
 import { type LabState, listAddonProblems, listHealthProblems, readState, unavailableHosts } from './state.ts'
 import { findUnfinishedRun } from './unfinished.ts'
@@ -40,13 +41,14 @@ export function status(playsOfUp?: PlaysOfUp): Step {
       }
       const [state] = await Promise.all([readState(run, outages), connectHosts(run)])
       for (const line of stateLines(run, state)) print(line)
-      const unserved = 'nodes' in state.seen ? await findUnserved(run) : []
-      for (const cause of unserved) print(causeLine(cause))
+      const warnings =
+        'nodes' in state.seen ? [...(await findUnserved(run)), ...findMissingImages(run, state.seen.pods)] : []
+      for (const cause of warnings) print(causeLine(cause))
       // Hosts that do not answer were reported with their next steps; the cluster is reported below.
       if ('exit' in state.seen && run.failures.size > 0) run.failures.set(cluster.name, state.seen.exit)
       stopIfFailed(run)
       requireReady(run, state)
-      conclude(run, [...state.causes, ...unserved])
+      conclude(run, [...state.causes, ...warnings])
     },
   })
 }

@@ -8,6 +8,7 @@ import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../../engine/resource/resource.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { etcdGroup } from '../../../kube/control-plane/etcd.ts'
+import { loadedImagesFact, readLoaded } from '../../../kube/images/loaded.ts'
 import { upstreamVersion } from '../../../kube/package-lists.ts'
 import {
   existingRegistryIdentity,
@@ -15,7 +16,7 @@ import {
   openRegistryIdentity,
   registryFact,
 } from '../../../kube/registry/identity.ts'
-import { desiredVersion, packagesFact, pinnedVersion, sourceFact } from '../../../kube/source.ts'
+import { desiredVersion, packagesFact, pinnedVersion, type Source, sourceFact } from '../../../kube/source.ts'
 import { findInstalledSource, type Installed, readInstalled } from '../../../kube/source-installed.ts'
 import {
   choosePackageVersions,
@@ -64,6 +65,10 @@ export function supply(): Step {
       await replaceLostImages(run)
       await recordParts(run, { hasBooted: true })
       await provideRegistry(run)
+      run.setFact(
+        loadedImagesFact,
+        readLoaded(run.stateFolder).images.map(({ name }) => name),
+      )
     },
   })
 }
@@ -141,6 +146,12 @@ async function serve(run: Run): Promise<void> {
       crictlPath: join(await partFolder(cacheFolder(), run.stateFolder, crictlProgram), 'crictl'),
     }),
   })
+}
+
+/** The registries that the mirror stands in for. Starts nothing. */
+export async function findRegistryMirrors(run: Run): Promise<Source['mirrors']> {
+  const options = await serveOptions(run)
+  return options ? (await mirrorSource(options)).mirrors : {}
 }
 
 /** The mirror's keys are unknown until it is built: check mode shows dependent values as "known after create". */

@@ -13,8 +13,10 @@ import {
   hasQuorum,
   readMembers,
 } from '../../../kube/control-plane/etcd.ts'
+import { listLoadedNames, shortenName } from '../../../kube/images/loaded.ts'
 import { isDataFolder, locateVolume, showVolume, volumeKind } from '../../../kube/nodes/data.ts'
 import { readerOf } from '../../../kube/nodes/target.ts'
+import { labRegistry } from '../../../kube/registry/identity.ts'
 import { systemsFact } from '../../../kube/systems/system.ts'
 import { localStorage } from '../../../roles/local-storage/role.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
@@ -98,12 +100,14 @@ export async function findDataFolders(
   }))
 }
 
-/** The disks of these hosts, each with the volumes on it. */
+/** The disks of these hosts, each with the volumes and loaded images on it. */
 export async function findDiskLosses(run: Run, hosts: readonly string[]): Promise<readonly HostLoss[]> {
   if (hosts.length === 0 || !hasCluster(run.lab)) return hosts.map(host => diskLoss(host, 'yes'))
   const volumes = await listVolumes(run)
   async function describe(host: string): Promise<HostLoss> {
     const parts = (await findDataFolders(run, host, volumes)).map(({ description }) => description)
+    if (host === run.lab.groups.get(labRegistry.group)?.[0])
+      parts.push(...listLoadedNames(run.stateFolder).map(name => `the image ${shortenName(name)}`))
     if (!volumes) parts.push('any volumes on it (the cluster does not answer)')
     return { ...diskLoss(host, 'yes'), ...(parts.length > 0 && { detail: `with ${parts.join(', ')}` }) }
   }

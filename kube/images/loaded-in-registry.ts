@@ -1,0 +1,76 @@
+// The loaded images in the lab's registry. Their state is read from its files: the API lists no untagged manifests.
+
+import type { HostWriter } from '../../engine/resource/host.ts'
+import { type Answer, present, type Resource } from '../../engine/resource/resource.ts'
+import { raw, sh } from '../../engine/shell/sh.ts'
+import { registryGcScript } from '../registry/builds.ts'
+import { registry } from '../registry/target.ts'
+import { type ImageVersion, loadedPrefix, locateInRegistry, shortenName } from './loaded.ts'
+
+/** Digests by the folder of a tag or of a manifest, relative to `repositories`. */
+type Links = Readonly<Record<string, string>>
+
+const repositoriesIn = (folder: string): string => `${folder}/docker/registry/v2/repositories`
+
+function foldersOf({ name, digest }: ImageVersion): { readonly tag: string; readonly manifest: string } {
+  const { repository, tag } = locateInRegistry(name)
+  const manifests = `${repository}/_manifests`
+  return { tag: `${manifests}/tags/${tag}`, manifest: `${manifests}/revisions/${digest.replace(':', '/')}` }
+}
+
+export const linksScript = (folder: string): string => sh`[ -d ${repositoriesIn(folder)}/${loadedPrefix} ] || exit 0
+cd ${repositoriesIn(folder)} &&
+  find ${loadedPrefix} '(' -path '*/_manifests/tags/*/current/link' -o -path '*/_manifests/revisions/*/link' ')' \
+    -exec awk '{ print FILENAME, $0 }' {} +`
+
+const parseLinks = (output: string): Links =>
+  Object.fromEntries(
+    [...output.matchAll(/^(\S+?)(?:\/current)?\/link (\S+)$/gm)].map(([, path, digest]) => [path, digest]),
+  )
+
+/** Whether the output of `linksScript` has the image. */
+export const isStored = (output: string, image: ImageVersion): boolean =>
+  foldersOf(image).manifest in parseLinks(output)
+
+/** Points each tag to its image, which must have been pushed, and deletes all other loaded images. */
+export function loadedInRegistry(folder: string, images: readonly ImageVersion[]): Resource<Links> {
+  const needed = images.flatMap(image => Object.values(foldersOf(image)))
+  function compare(current: Answer<Links>) {
+    const links = current.is === 'present' ? current.state : {}
+    const tags = images.map(image => ({ ...image, before: links[foldersOf(image).tag] ?? null }))
+    return {
+      outdated: tags.filter(({ before, digest }) => before !== digest),
+      unused: Object.keys(links).filter(path => !needed.includes(path)),
+    }
+  }
+  return {
+    kind: 'loaded-images',
+    id: 'in the registry',
+    probe: { of: 'host', keys: [], script: () => linksScript(folder), parse: output => present(parseLinks(output)) },
+    diff(current) {
+      const { outdated, unused } = compare(current)
+      return [
+        ...outdated.map(({ name, before, digest }) => ({ attribute: shortenName(name), before, after: digest })),
+        ...(unused.length > 0 ? [{ attribute: 'unused references', before: 'present', after: 'absent' }] : []),
+      ]
+    },
+    async apply(on, current) {
+      const { outdated, unused } = compare(current)
+      for (const { name, digest } of outdated) {
+        const [writer, { repository, tag }] = [await on.on(registry), locateInRegistry(name)]
+        await writer.push(repository, tag, { manifest: await writer.manifestOf(repository, digest), blobs: [] })
+      }
+      if (unused.length === 0) return
+      await on.run(sh`cd ${repositoriesIn(folder)}; rm -r ${unused}`, { what: 'remove old images' })
+      if (unused.some(path => path.includes('/_manifests/revisions/'))) await collectLayers(on, folder)
+    },
+  }
+}
+
+/** Deletes unfinished uploads, and the layers of no image. */
+export async function collectLayers(on: HostWriter, folder: string): Promise<void> {
+  // The collector restarts the unit, and a script that loads many images would reach systemd's limit of starts.
+  const script = sh`systemctl reset-failed docker-registry
+${raw(registryGcScript(folder, []))}`
+  await on.run(script, { what: 'delete unused layers', timeoutSeconds: 1800 })
+}

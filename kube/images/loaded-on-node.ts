@@ -1,0 +1,96 @@
+// A node's copies of the loaded images. The pull policies IfNotPresent and Never use them without asking a registry.
+
+import { AndamioError } from '../../engine/errors.ts'
+import type { HostWriter } from '../../engine/resource/host.ts'
+import { type Answer, absent, present, type Resource } from '../../engine/resource/resource.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { labRegistry } from '../registry/identity.ts'
+import { hasCode, outputOf } from './build-failures.ts'
+import { type ImageVersion, type LoadedRecord, locateInRegistry, shortenName, stripTag } from './loaded.ts'
+
+/** Digests by reference. */
+type NodeImages = Readonly<Record<string, string>>
+
+const ctr = ['ctr', '--namespace', 'k8s.io', 'images']
+const limitSeconds = 1800
+
+/** Unlike the image's own name, this reference cannot fall through to a public registry. */
+const sourceOf = ({ name, digest }: ImageVersion): string =>
+  `${labRegistry.name}/${locateInRegistry(name).repository}@${digest}`
+
+const listScript = sh`if command -v ctr >/dev/null; then ${ctr} list; fi`
+
+const parseList = (output: string): NodeImages =>
+  Object.fromEntries([...output.matchAll(/^(\S+) +\S+ +(sha256:\w+) /gm)].map(([, name, digest]) => [name, digest]))
+
+export function loadedOnNode(record: LoadedRecord): Resource<NodeImages> {
+  const stateOf = (current: Answer<NodeImages>): NodeImages => (current.is === 'present' ? current.state : {})
+  const listOutdated = (found: NodeImages) => record.images.filter(({ name, digest }) => found[name] !== digest)
+  return {
+    kind: 'loaded-images',
+    id: 'on the node',
+    probe: {
+      of: 'host',
+      keys: [],
+      timeoutSeconds: 60,
+      script: () => listScript,
+      parse: output => (output === '' ? absent : present(parseList(output))),
+    },
+    diff(current) {
+      const found = stateOf(current)
+      const hasObsolete = listObsoleteReferences(found, record).length > 0
+      return [
+        ...listOutdated(found).map(({ name, digest }) => ({
+          attribute: shortenName(name),
+          before: found[name] ?? null,
+          after: digest,
+        })),
+        ...(hasObsolete ? [{ attribute: 'old images', before: 'present', after: 'absent' }] : []),
+      ]
+    },
+    async apply(on, current) {
+      let found = stateOf(current)
+      for (const image of listOutdated(found)) {
+        await pullLoaded(on, image)
+        const script = sh`${ctr} tag --force ${sourceOf(image)} ${image.name} >/dev/null; ${ctr} list`
+        found = parseList(await on.run(script, { what: `tag ${shortenName(image.name)}` }))
+      }
+      const obsolete = listObsoleteReferences(found, record)
+      if (obsolete.length > 0) await on.run(sh`${ctr} remove ${obsolete}`, { what: 'remove old images' })
+    },
+  }
+}
+
+/** containerd has an image under its name, its digest and its ID. The ID stays as long as any other reference does. */
+export function listObsoleteReferences(found: NodeImages, { images, obsolete }: LoadedRecord): readonly string[] {
+  const referencesOf = (image: ImageVersion) =>
+    [image.name, sourceOf(image), `${stripTag(image.name)}@${image.digest}`].filter(
+      name => found[name] === image.digest,
+    )
+  const needed = images.flatMap(referencesOf)
+  const names = obsolete.flatMap(referencesOf).filter(name => !needed.includes(name))
+  const ids = obsolete.flatMap(({ digest }) => {
+    const left = Object.keys(found).filter(name => found[name] === digest && !names.includes(name))
+    return left.every(name => name.startsWith('sha256:')) ? left : []
+  })
+  return [...new Set([...names, ...ids])]
+}
+
+/** Pulls the layers that the node lacks, and leaves the image's name as it is. A registry may still be starting. */
+export async function pullLoaded(on: HostWriter, image: ImageVersion): Promise<void> {
+  const name = shortenName(image.name)
+  const script = sh`for pause in 1 2 4 last; do
+  error=$(${ctr} pull --hosts-dir /etc/containerd/certs.d ${sourceOf(image)} 2>&1 >/dev/null) && break
+  case $pause:$error in [0-9]:*'connection re'*) sleep $pause ;; *) echo "$error" >&2; exit 1 ;; esac
+done
+sync -f /var/lib/containerd`
+  on.waiting(`image ${name}`, limitSeconds)
+  await on.run(script, { what: `pull ${name}`, timeoutSeconds: limitSeconds }).catch((error: unknown) => {
+    if (!hasCode(error, 'command-failed')) throw error
+    const next = /no space left/i.test(outputOf(error).join())
+      ? `Give ${on.host} a larger disk, or remove other images`
+      : `Check that containerd runs on ${on.host}, and that it reaches the lab's registry`
+    const message = `${on.host} could not pull the image ${name}`
+    throw new AndamioError({ ...error.failure, message, next: `${next}. Then run the command again.` }, error.exit)
+  })
+}

@@ -1,0 +1,79 @@
+import { join } from 'node:path'
+import { expect, test } from 'vitest'
+import { tar } from '../../engine/archive/tar.ts'
+import { sha256 } from '../../engine/resources/content.ts'
+import { sh } from '../../engine/shell/sh.ts'
+import { write } from '../../engine/testing/files.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
+import { openLocalImages } from './local-images.ts'
+import { useFakePrograms } from './testing/fake-programs.ts'
+import { layer, saveImages } from './testing/saved.ts'
+
+const scratch = useEmptyFolder()
+const fake = useFakePrograms()
+const archive = join(scratch, 'image.tar')
+const open = (source: string) =>
+  openLocalImages(source, { platform: 'linux/amd64', scratch, signal: new AbortController().signal })
+
+/** See image-layout.md of github.com/opencontainers/image-spec. */
+function saveLayout(name: string, architecture = 'amd64', storedLayer = layer): Buffer {
+  const describe = (type: string, content: string | Buffer) => ({
+    mediaType: `application/vnd.oci.image.${type}`,
+    digest: sha256(content),
+    size: content.length,
+  })
+  const config = JSON.stringify({ os: 'linux', architecture, rootfs: { diff_ids: [sha256(layer)] } })
+  const manifest = JSON.stringify({
+    config: describe('config.v1+json', config),
+    layers: [describe('layer.v1.tar', layer)],
+  })
+  const manifests = [
+    { ...describe('manifest.v1+json', manifest), annotations: { 'org.opencontainers.image.ref.name': name } },
+  ]
+  const blob = (named: string | Buffer, content = named) => ({
+    path: `blobs/${sha256(named).replace(':', '/')}`,
+    mode: 0o644,
+    content,
+  })
+  return tar([
+    { path: 'index.json', mode: 0o644, content: JSON.stringify({ manifests }) },
+    blob(config),
+    blob(manifest),
+    blob(layer, storedLayer),
+  ])
+}
+
+test.each([
+  ['two saved images', saveImages(['a:1', 'b:2']), [['a:1'], ['b:2']]],
+  ['a layout', saveLayout('ana/web:1'), [['ana/web:1']]],
+  ['a layout that has only a tag', saveLayout('latest'), [[]]],
+])('finds the names of %s', async (_, content, names) => {
+  write(archive, content)
+  expect((await open(archive)).map(image => image.names)).toEqual(names)
+})
+
+test.each([
+  ['a truncated archive', saveImages(['a']).subarray(0, 1000), /truncated/],
+  ['a truncated layout', saveLayout('a').subarray(0, 4000), /truncated/],
+  ['a damaged layout', saveLayout('a', 'amd64', Buffer.from('other')), /damaged/],
+  ['an export', layer, /docker export/],
+  ['an archive for another CPU', saveImages(['a'], 'arm64'), /image-platform/],
+  ['a layout for another CPU', saveLayout('a', 'arm64'), /image-platform/],
+])('refuses %s', async (_, content, cause) => {
+  write(archive, content)
+  expect(JSON.stringify(await open(archive).catch(error => error.failure))).toMatch(cause)
+})
+
+// The commands and the prefix `localhost/` are those of podman-save(1) and podman-build(1).
+test("takes Podman's image if Docker lacks it, under the name that was typed", async () => {
+  write(archive, saveImages(['localhost/hola:latest']))
+  fake('docker', 'echo "No such image" >&2; exit 1')
+  await expect(open('hola')).rejects.toMatchObject({
+    failure: { cause: expect.stringContaining('docker: No such image; podman: not installed') },
+  })
+  fake(
+    'podman',
+    sh`case "$*" in 'image inspect '*) ;; 'save --output '*' hola:latest') /bin/cp ${archive} "$3" ;; *) exit 1 ;; esac`,
+  )
+  expect(await open('hola')).toMatchObject([{ names: ['hola:latest'] }])
+})

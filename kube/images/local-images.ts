@@ -1,0 +1,135 @@
+// Opens the images that `image load` takes: of Docker or Podman, in an archive, or in an OCI layout.
+
+import { existsSync, statSync } from 'node:fs'
+import { mkdtemp, readFile } from 'node:fs/promises'
+import { join, normalize, resolve } from 'node:path'
+import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
+import { lastLines } from '../../engine/connection/failures.ts'
+import { AndamioError, usageError } from '../../engine/errors.ts'
+import { blobFile, type Image, readImage, readIndex } from '../registry/oci-layout.ts'
+import { assertImagePlatform, imageConfig, invalidArchive, loadImage, scanArchive, tarOptions } from './archive.ts'
+import { qualifyName, shortenName } from './loaded.ts'
+import { tryTool } from './tool.ts'
+
+export interface LocalImage {
+  /** As written; none if it was saved without a name. */
+  readonly names: readonly string[]
+  readonly image: Image
+}
+
+interface OpenOptions {
+  readonly platform: string
+  /** Holds the images' files; the caller removes it. */
+  readonly scratch: string
+  readonly signal: AbortSignal
+}
+
+/** Throws `image-not-found`, `image-archive` and `image-platform`. */
+export async function openLocalImages(source: string, options: OpenOptions): Promise<readonly LocalImage[]> {
+  const path = resolve(source)
+  if (existsSync(join(path, 'oci-layout'))) return openLayout(path, path, options)
+  // An image often has the name of a program in the current folder, so the engines are asked first.
+  const name = /\.(tar|t?gz)$/.test(source) ? undefined : qualifyName(source)
+  const reasons: string[] = []
+  if (name) {
+    // Without a tag, `save` writes all tags.
+    const reference = shortenName(name)
+    for (const engine of ['docker', 'podman']) {
+      const args = ['image', 'inspect', '--format', '{{.Id}}', reference]
+      const { code, stderr } = await tryTool(engine, args, { timeoutSeconds: 30, signal: options.signal })
+      if (code === 0) return openInEngine(engine, reference, options)
+      reasons.push(`${engine}: ${stderr.includes('ENOENT') ? 'not installed' : lastLines(stderr).at(-1)}`)
+    }
+  }
+  if (existsSync(path) && statSync(path).isFile()) return openArchive(path, path, options)
+  throw usageError({
+    code: 'image-not-found',
+    message: `There is no ${name ? 'local image or ' : ''}archive ${source}`,
+    cause: [
+      ...reasons,
+      `${path} ${existsSync(path) ? 'is neither a regular file nor an OCI layout' : 'does not exist'}`,
+    ].join('; '),
+    next: 'Name an image of `docker images`, or a file of `docker save`. For a folder with a Dockerfile, use `image build`.',
+  })
+}
+
+async function openInEngine(engine: string, reference: string, options: OpenOptions): Promise<readonly LocalImage[]> {
+  const { scratch, signal } = options
+  const archive = join(await mkdtemp(join(scratch, engine)), 'image.tar')
+  const { code, stderr } = await tryTool(engine, ['save', '--output', archive, reference], {
+    timeoutSeconds: 1800,
+    signal,
+  })
+  signal.throwIfAborted()
+  if (code !== 0)
+    throw new AndamioError({
+      code: /no space left/i.test(stderr) ? 'disk-full' : 'command-failed',
+      message: `${engine} could not save the image ${reference}`,
+      place: archive,
+      stderr: lastLines(stderr),
+      next: 'Fix the error above and run the command again.',
+    })
+  // Podman has put `localhost/` before the name.
+  const images = await openArchive(archive, `${reference} of ${engine}`, options)
+  return images.map(({ image }) => ({ names: [reference], image }))
+}
+
+async function openArchive(archive: string, place: string, options: OpenOptions): Promise<readonly LocalImage[]> {
+  const saved = await scanArchive(archive).catch((error: Error) => error)
+  if (saved instanceof Error) {
+    const layout = await unpackLayout(archive, options.scratch)
+    if (!layout) throw saved
+    return openLayout(layout, place, options)
+  }
+  for (const { platform } of saved) assertImagePlatform({ archive: place, platform }, options.platform)
+  const images: LocalImage[] = []
+  for (const one of saved) {
+    options.signal.throwIfAborted()
+    const folder = await mkdtemp(join(options.scratch, 'saved-'))
+    images.push({ names: one.tags, image: await loadImage({ ...one, archive }, folder) })
+  }
+  return images
+}
+
+/** Undefined unless the archive is a whole OCI layout. */
+async function unpackLayout(file: string, scratch: string): Promise<string | undefined> {
+  const { extract } = await import('tar')
+  const cwd = await mkdtemp(join(scratch, 'layout-'))
+  const member = /^(index\.json|blobs\/sha256\/[0-9a-f]{64})$/
+  try {
+    await extract({
+      ...tarOptions,
+      file,
+      cwd,
+      filter: (path, entry) => 'type' in entry && /File$/.test(entry.type) && member.test(normalize(path)),
+    })
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).syscall) throw error
+    return undefined
+  }
+  return existsSync(join(cwd, 'index.json')) ? cwd : undefined
+}
+
+async function openLayout(folder: string, place: string, { platform }: OpenOptions): Promise<readonly LocalImage[]> {
+  async function open(name: string): Promise<LocalImage> {
+    const image = await readImage(folder, platform, name)
+    for (const { digest, bytes } of image.blobs) {
+      const file = blobFile(folder, digest)
+      const hash = await hashOfFile(file, 'sha256', 'hex').catch(() => '')
+      if (`sha256:${hash}` !== digest || statSync(file).size !== bytes)
+        throw invalidArchive(place, `its blob ${digest} is missing or damaged`)
+    }
+    const config = await readFile(blobFile(folder, image.blobs[0]?.digest ?? ''), 'utf8')
+    const { os, architecture } = imageConfig.parse(JSON.parse(config))
+    assertImagePlatform({ archive: place, platform: `${os}/${architecture}` }, platform)
+    // A single word, such as `latest`, is only a tag.
+    return { names: /[:/]/.test(name) ? [name] : [], image }
+  }
+  try {
+    return await Promise.all([...new Set((await readIndex(folder)).map(({ name }) => name))].map(open))
+  } catch (error) {
+    if (error instanceof AndamioError) throw error
+    const { name, message } = error as Error
+    throw invalidArchive(place, name === 'ZodError' ? 'it does not describe an image' : message)
+  }
+}

@@ -1,0 +1,61 @@
+// What a changed image means for the pods that exist.
+
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { suggest, summarize } from '../../../engine/play/closing.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { type ImageVersion, shortenName, stripTag } from '../../../kube/images/loaded.ts'
+import type { ImageUser } from '../../../kube/images/users.ts'
+import { indexBy } from '../../../kube/manifest/catalog.ts'
+
+type Advised = Pick<Run, 'emit' | 'lab' | 'remind'>
+
+const formatUsers = (users: readonly ImageUser[]): string =>
+  [
+    ...new Set(
+      users.map(({ workload, namespace }) => (namespace === 'default' ? workload : `${workload} in ${namespace}`)),
+    ),
+  ].join(', ')
+
+/** `users` were read before the names got their new images. */
+export function adviseOnAdded(
+  run: Advised,
+  added: readonly ImageVersion[],
+  earlier: readonly ImageVersion[],
+  users: readonly ImageUser[],
+): void {
+  // A container that lacks its image would try again by itself, but only after up to five minutes.
+  const outdated = added.flatMap(({ name, digest }) =>
+    users.filter(user => user.name === name && (user.isMissing || (user.imageId && !user.imageId.endsWith(digest)))),
+  )
+  const foreign = outdated.filter(({ name, imageId }) => imageId && !earlier.some(image => image.name === name))
+  for (const [name, group] of indexBy(foreign, user => [user.name]))
+    run.remind(
+      `${formatUsers(group)} got ${shortenName(name)} from elsewhere, and will get your image at the next restart. ` +
+        `To undo that: ${commandFor(run.lab, 'image', 'remove', shortenName(name))}`,
+    )
+  suggestRestarts(run, outdated)
+  const [first] = added
+  if (first && !users.some(user => added.some(({ name }) => name === user.name))) {
+    const deployment = stripTag(first.name).replace(/.*\//, '').replace(/[._]+/g, '-')
+    const args = ['create', 'deployment', deployment, '--image', shortenName(first.name)]
+    suggest(run, commandFor(run.lab, 'kubectl', ...args), 'to run it')
+  }
+}
+
+function suggestRestarts(run: Advised, outdated: readonly ImageUser[]): void {
+  const workloads = outdated.filter(({ workload }) => !workload.startsWith('pod/'))
+  const pods = outdated.filter(user => !workloads.includes(user) && !user.isMissing)
+  if (pods.length > 0) summarize(run, 'to recreate', formatUsers(pods))
+  if (workloads.length > 0) summarize(run, 'to restart', formatUsers(workloads))
+  for (const [namespace, group] of indexBy(workloads, user => [user.namespace])) {
+    const args = ['rollout', 'restart', '-n', namespace, ...new Set(group.map(({ workload }) => workload))]
+    suggest(run, commandFor(run.lab, 'kubectl', ...args), 'to run the new image')
+  }
+}
+
+export function warnOfRemoved(run: Advised, names: readonly string[], users: readonly ImageUser[]): void {
+  for (const [name, group] of indexBy(users, user => (names.includes(user.name) ? [user.name] : [])))
+    run.remind(
+      `${shortenName(name)} is still used by ${formatUsers(group)}. New containers will look for a public image of that name.`,
+    )
+}

@@ -1,0 +1,76 @@
+// Brings the registry and the nodes to the record of loaded images, for `up` and for `image`.
+
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { playInBatches } from '../../../engine/play/play.ts'
+import { playList } from '../../../engine/play/play-roles.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { defineStep, type Step } from '../../../engine/play/step.ts'
+import type { AnyResource } from '../../../engine/resource/resource.ts'
+import { type LoadedImage, listLoadedNames, readLoaded, shortenName, writeLoaded } from '../../../kube/images/loaded.ts'
+import { isStored, linksScript, loadedInRegistry } from '../../../kube/images/loaded-in-registry.ts'
+import { loadedOnNode } from '../../../kube/images/loaded-on-node.ts'
+import { labRegistry } from '../../../kube/registry/identity.ts'
+import { nodeImages } from '../../../roles/node-images/role.ts'
+import { registry } from '../../../roles/registry/role.ts'
+
+const title = 'Distribute loaded images'
+
+/** Contacts no host if the lab has no loaded images. */
+export const distributeLoadedImages = (): Step =>
+  defineStep({
+    title,
+    async perform(run: Run): Promise<void> {
+      if (run.options.onlyRoles?.includes(nodeImages.name) !== false) await distribute(run, run.hostsIn('cluster'))
+    },
+  })
+
+export const registryFolderOn = (run: Run, host: string): string => run.view(host).varsOf(registry).folder
+
+/** `settingsOf` gives a node further resources, which come before its images. */
+export async function distribute(
+  run: Run,
+  nodes: readonly string[],
+  settingsOf: (node: string) => readonly AnyResource[] = () => [],
+): Promise<void> {
+  const record = readLoaded(run.stateFolder)
+  const [registryHost] = run.lab.groups.get(labRegistry.group) ?? []
+  if (!registryHost || record.images.length + record.obsolete.length === 0) return
+  const images = await withoutLost(run, registryHost, record.images)
+  const listFor = (host: string) =>
+    [
+      ...(host === registryHost ? [loadedInRegistry(registryFolderOn(run, host), images)] : []),
+      ...(nodes.includes(host) ? [...settingsOf(host), loadedOnNode({ ...record, images })] : []),
+    ].map(resource => ({ resource, role: nodeImages.name }))
+  const hosts = [...new Set([...nodes, registryHost])].filter(host => run.takesPart(host))
+  await playInBatches(run, title, hosts, { serial: undefined, forks: run.options.forks, on: [], roles: [] }, host =>
+    playList(run, title, host, true, async () => listFor(host)),
+  )
+  run.signal.throwIfAborted()
+  const isComplete = [registryHost, ...run.reach().hostsOf('cluster')].every(host => hosts.includes(host))
+  if (isComplete && !run.options.check && record.obsolete.length > 0)
+    await writeLoaded(run.stateFolder, { ...record, obsolete: [] })
+}
+
+/** Only the user can replace an image that went with the registry's disk, so it must not stop the run. */
+async function withoutLost(run: Run, host: string, images: readonly LoadedImage[]): Promise<readonly LoadedImage[]> {
+  const links = await run
+    .reach()
+    .readOn(host, linksScript(registryFolderOn(run, host)))
+    .catch(() => undefined)
+  if (!links || links.is === 'unknown') return images
+  const lost = images.filter(image => links.is === 'absent' || !isStored(links.state, image))
+  const names = lost.map(({ name }) => shortenName(name))
+  if (names.length > 0)
+    run.remind(
+      `The lab's registry has lost ${names.join(', ')}, so pods may pull a public image of the same name. ` +
+        `Build or load again, or run: ${commandFor(run.lab, 'image', 'remove', ...names)}`,
+    )
+  return images.filter(image => !lost.includes(image))
+}
+
+/** For `backup`. */
+export function remindOfLoadedImages(run: Run): void {
+  const names = listLoadedNames(run.stateFolder).map(shortenName)
+  if (names.length > 0)
+    run.remind(`The backup lacks your loaded images: ${names.join(', ')}. On new hosts, build or load them again.`)
+}

@@ -1,0 +1,144 @@
+// containerd's certs.d: where the images of each registry name come from.
+
+import type { RoleView } from '../../engine/play/role.ts'
+import { Late } from '../../engine/resource/late.ts'
+import type { AnyResource } from '../../engine/resource/resource.ts'
+import { directory } from '../../engine/resources/directory.ts'
+import { file } from '../../engine/resources/file.ts'
+import { rootFile } from '../../engine/resources/file-part.ts'
+import { Secret } from '../../engine/shell/secret.ts'
+import { registryOf } from '../../kube/images/build-failures.ts'
+import { loadedImagesFact, toLoadedPath } from '../../kube/images/loaded.ts'
+import { basicAuthorization } from '../../kube/registry/authorization.ts'
+import { labRegistry, registryFact } from '../../kube/registry/identity.ts'
+import { type PullSettings, registryUrl } from '../../kube/registry/inspect.ts'
+import { combineLate, type Source, sourceOf } from '../../kube/source.ts'
+import { readAccess } from '../../kube/upstream-access.ts'
+import { images } from '../../kube/versions.ts'
+import { fileSet } from '../base/file-set.ts'
+
+/** Contains a folder for each registry name that says where its images come from; containerd reads it at every pull. */
+export const certsFolder = '/etc/containerd/certs.d'
+
+/** Where containerd pulls the images of one registry name from, before or instead of the registry itself. */
+interface Endpoint extends Omit<PullSettings, 'mirror'> {
+  readonly url: string
+}
+
+/** The kubelet passes a registry's credentials itself, but not those of a mirror. */
+const endpointOf = (name: string, { mirror, login, ca }: PullSettings): Endpoint =>
+  mirror ? { url: mirror, login, ca } : { url: registryUrl(name), ca }
+
+/** Registries in the names of a cluster's own images: `registry.k8s.io`, `ghcr.io`. */
+export const upstreamNames = [...new Set(Object.values(images).map(image => image.slice(0, image.indexOf('/'))))].sort()
+
+/** A certs.d folder for each upstream registry, which may be mirrored, and for the lab's own registry. */
+export function registries(view: RoleView): readonly AnyResource[] {
+  const mirrored = upstreamRegistries(
+    view,
+    sourceOf(view).map(({ mirrors }) => mirrors),
+  )
+  const [host] = view.lab.hostsOf(labRegistry.group)
+  if (!host) return mirrored
+  const identity = view.lab.fact(registryFact)
+  const own = combineLate(identity, view.lab.addressOf(host), ({ ca }, address) => ({
+    url: `https://${address}:${labRegistry.pullPort}`,
+    ca,
+  }))
+  return [...mirrored, ...registryFolder(view, labRegistry.name, own)]
+}
+
+export function upstreamRegistries(view: RoleView, mirrors: Late<Source['mirrors']>): readonly AnyResource[] {
+  const given = readAccess(view).registries
+  return upstreamNames.flatMap(name => {
+    const own = given[name] ? endpointOf(name, given[name]) : null
+    const endpoint = mirrors.map(known => known[name] ?? own)
+    return registryFolder(view, name, endpoint, registryUrl(name), own?.login ? '0600' : '0644')
+  })
+}
+
+/** The folders of further registries that have a mirror or a CA in the inventory, or a loaded image. */
+export function otherRegistries(view: RoleView): AnyResource {
+  const given = new Map(Object.entries(readAccess(view).registries).filter(([, { mirror, ca }]) => mirror || ca))
+  const names = [...new Set([...given.keys(), ...registriesOfLoaded(view)])]
+  const files = names
+    .filter(name => ![...upstreamNames, labRegistry.name].includes(name))
+    .flatMap(name => {
+      const [folder, settings] = [`${certsFolder}/${name}`, given.get(name)]
+      // Without `server`, containerd keeps its defaults for the registry, such as plain HTTP for localhost.
+      const hosts = loadedTable(view, name).map(table =>
+        settings
+          ? hostsToml(folder, endpointOf(name, settings), registryUrl(name), table)
+          : `${table.join('\n').trim()}\n`,
+      )
+      return [
+        ...(settings?.ca ? [rootFile(`${folder}/ca.crt`, settings.ca)] : []),
+        rootFile(`${folder}/hosts.toml`, hosts.value ?? hosts, '0600'),
+      ]
+    })
+  return fileSet('registries', files)
+}
+
+const registriesOfLoaded = ({ lab }: RoleView): readonly string[] =>
+  lab.hostsOf(labRegistry.group).length > 0 ? (lab.fact(loadedImagesFact).value ?? []).map(registryOf) : []
+
+/** The lines that make containerd ask the lab's registry first; none unless an image of this registry is loaded. */
+function loadedTable(view: RoleView, name: string): Late<readonly string[]> {
+  const [host] = view.lab.hostsOf(labRegistry.group)
+  if (!host || !registriesOfLoaded(view).includes(name)) return new Late('loaded images', () => [])
+  return view.lab.addressOf(host).map(address => [
+    '',
+    `[host."https://${address}:${labRegistry.pullPort}/v2/${toLoadedPath(name)}"]`,
+    'capabilities = ["pull", "resolve"]',
+    `ca = "${certsFolder}/${labRegistry.name}/ca.crt"`,
+    'override_path = true',
+    // While the registry's host is off, each request for a public image waits this long.
+    'dial_timeout = "3s"',
+  ])
+}
+
+/** `server` is the fallback if the endpoint does not have an image; the lab's own registry has none. */
+function registryFolder(
+  view: RoleView,
+  name: string,
+  endpoint: Late<Endpoint | null>,
+  server?: string,
+  mode = '0644',
+): readonly AnyResource[] {
+  const folder = `${certsFolder}/${name}`
+  const hosts = new Late(endpoint.what, () => {
+    const [known, table] = [endpoint.value, loadedTable(view, name).value]
+    return known === undefined || !table ? undefined : hostsToml(folder, known, server, table)
+  })
+  return [
+    directory({ path: folder }),
+    file({ path: `${folder}/ca.crt`, content: endpoint.map(known => known?.ca ?? '') }),
+    file({ path: `${folder}/hosts.toml`, content: hosts, mode }),
+  ]
+}
+
+/** Settings above the first table apply to `server` itself. containerd tries the tables in order, then `server`. */
+function hostsToml(
+  folder: string,
+  endpoint: Endpoint | null,
+  upstream: string | undefined,
+  firstTable: readonly string[],
+): string | Secret {
+  if (!endpoint) return [`server = "${upstream}"`, ...firstTable, ''].join('\n')
+  const { origin, pathname } = new URL(endpoint.url)
+  const inFolder = pathname !== '/'
+  const url = `${origin}${inFolder ? pathname : ''}`
+  const text = [
+    `server = "${upstream ?? url}"`,
+    ...firstTable,
+    ...(upstream ? ['', `[host."${url}"]`] : []),
+    'capabilities = ["pull", "resolve"]',
+    ...(endpoint.ca ? [`ca = "${folder}/ca.crt"`] : []),
+    ...(inFolder ? ['override_path = true'] : []),
+    ...(endpoint.login
+      ? ['', `[host."${url}".header]`, `Authorization = "${basicAuthorization(endpoint.login)}"`]
+      : []),
+    '',
+  ].join('\n')
+  return endpoint.login ? new Secret(text, { mixed: true }) : text
+}
