@@ -124,7 +124,7 @@ it('succeeds if all nodes and pods are ready, also with a completed pod', async 
     'cp       running 192.0.2.1  Ready',
     'worker1  running 192.0.2.1  Ready',
     'PODS  2 of 2 are ready  1 restart so far',
-    'The lab works.',
+    'the lab works',
   ])
 })
 

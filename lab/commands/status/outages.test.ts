@@ -129,7 +129,7 @@ test('ends with its verdict, which points to the warnings', async () => {
       ],
     },
   })
-  expect([await exitOf(lab), lab.text]).toEqual([0, expect.stringMatching(/The lab works, with 1 warning above\.$/)])
+  expect([await exitOf(lab), lab.text]).toEqual([0, expect.stringMatching(/the lab works, with 1 warning above$/)])
 })
 
 test('a claim that is being deleted is named while its files can be saved', async () => {

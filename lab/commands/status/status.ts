@@ -1,5 +1,7 @@
 import { AndamioError, exitCode, isError } from '../../../engine/errors.ts'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { connectHosts } from '../../../engine/play/checks.ts'
+import { conclude } from '../../../engine/play/closing.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { adviseUp } from '../../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
@@ -15,6 +17,7 @@ import { adviseOnCluster } from '../../steps/cluster/manual-cluster.ts'
 import type { Cause } from './causes.ts'
 import { findMissingImages } from './images.ts'
 import { findOutages, type PlaysOfUp } from './outages.ts'
+import { adviseRecovery } from './recovery.ts'
 import { type LabState, listAddonProblems, listHealthProblems, readState, unavailableHosts } from './state.ts'
 import { findUnfinishedRun } from './unfinished.ts'
 
@@ -26,36 +29,43 @@ import { findUnfinishedRun } from './unfinished.ts'
 export function status(playsOfUp?: PlaysOfUp): Step {
   return defineStep({
     title: 'Show the state of the lab',
-    async perform(run: Run): Promise<void> {
-      const print = (line: Line) => run.emit({ type: 'notice', level: 'info', shown: true, ...line })
-      const outages = playsOfUp && findOutages(run, playsOfUp)
-      if (!hasCluster(run.lab)) {
-        await connectHosts(run)
-        const causes = [...((await outages?.onHosts) ?? []), ...findUnfinishedRun(run)]
-        for (const line of [...hostLines(run, undefined), ...causes.map(causeLine)]) print(line)
-        stopIfFailed(run)
-        const unavailable = unavailableHosts(run)
-        const unready = causes.filter(isError).map(({ message }) => message)
-        if (unavailable.length + unready.length > 0) throw notReady(run, { unavailable, unready }, causes)
-        return conclude(run, causes)
-      }
-      const [state] = await Promise.all([readState(run, outages), connectHosts(run)])
-      for (const line of stateLines(run, state)) print(line)
-      const warnings =
-        'nodes' in state.seen ? [...(await findUnserved(run)), ...findMissingImages(run, state.seen.pods)] : []
-      for (const cause of warnings) print(causeLine(cause))
-      // Hosts that do not answer were reported with their next steps; the cluster is reported below.
-      if ('exit' in state.seen && run.failures.size > 0) run.failures.set(cluster.name, state.seen.exit)
-      stopIfFailed(run)
-      requireReady(run, state)
-      conclude(run, [...state.causes, ...warnings])
-    },
+    perform: run =>
+      showStatus(run, playsOfUp).catch(async (error: unknown) => {
+        const isRepairedByUp = error instanceof AndamioError && error.failure.next?.includes(commandFor({}, 'up'))
+        if (!isRepairedByUp && !run.signal.aborted) await adviseRecovery(run)
+        throw error
+      }),
   })
 }
 
-function conclude(run: Run, warnings: readonly Cause[]): void {
+async function showStatus(run: Run, playsOfUp: PlaysOfUp | undefined): Promise<void> {
+  const print = (line: Line) => run.emit({ type: 'notice', level: 'info', shown: true, ...line })
+  const outages = playsOfUp && findOutages(run, playsOfUp)
+  if (!hasCluster(run.lab)) {
+    await connectHosts(run)
+    const causes = [...((await outages?.onHosts) ?? []), ...findUnfinishedRun(run)]
+    for (const line of [...hostLines(run, undefined), ...causes.map(causeLine)]) print(line)
+    stopIfFailed(run)
+    const unavailable = unavailableHosts(run)
+    const unready = causes.filter(isError).map(({ message }) => message)
+    if (unavailable.length + unready.length > 0) throw notReady(run, { unavailable, unready }, causes)
+    return reportWorking(run, causes)
+  }
+  const [state] = await Promise.all([readState(run, outages), connectHosts(run)])
+  for (const line of stateLines(run, state)) print(line)
+  const warnings =
+    'nodes' in state.seen ? [...(await findUnserved(run)), ...findMissingImages(run, state.seen.pods)] : []
+  for (const cause of warnings) print(causeLine(cause))
+  // Hosts that do not answer were reported with their next steps; the cluster is reported below.
+  if ('exit' in state.seen && run.failures.size > 0) run.failures.set(cluster.name, state.seen.exit)
+  stopIfFailed(run)
+  requireReady(run, state)
+  reportWorking(run, [...state.causes, ...warnings])
+}
+
+function reportWorking(run: Run, warnings: readonly Cause[]): void {
   const caveat = warnings.length > 0 ? `, with ${counted(warnings.length, 'warning')} above` : ''
-  run.emit({ type: 'notice', level: 'info', closing: true, text: `The lab works${caveat}.` })
+  conclude(run, `the lab works${caveat}`)
 }
 
 const stateLines = (run: Run, { seen, findings, firewalls, causes }: LabState): readonly Line[] => [
