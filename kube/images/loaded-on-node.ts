@@ -51,9 +51,13 @@ export function loadedOnNode(record: LoadedRecord): Resource<NodeImages> {
     async apply(on, current) {
       let found = stateOf(current)
       for (const image of listOutdated(found)) {
-        await pullLoaded(on, image)
-        const script = sh`${ctr} tag --force ${sourceOf(image)} ${image.name} >/dev/null; ${ctr} list`
-        found = parseList(await on.run(script, { what: `tag ${shortenName(image.name)}` }))
+        if (!found[sourceOf(image)]) await pullLoaded(on, image)
+        // After a power failure, the name must not stand for empty files.
+        const script = sh`sync -f /var/lib/containerd
+${ctr} tag --force ${sourceOf(image)} ${image.name} >/dev/null; ${ctr} list`
+        found = parseList(
+          await on.run(script, { what: `tag ${shortenName(image.name)}`, timeoutSeconds: limitSeconds }),
+        )
       }
       const obsolete = listObsoleteReferences(found, record)
       if (obsolete.length > 0) await on.run(sh`${ctr} remove ${obsolete}`, { what: 'remove old images' })
@@ -82,8 +86,7 @@ export async function pullLoaded(on: HostWriter, image: ImageVersion): Promise<v
   const script = sh`for pause in 1 2 4 last; do
   error=$(${ctr} pull --hosts-dir /etc/containerd/certs.d ${sourceOf(image)} 2>&1 >/dev/null) && break
   case $pause:$error in [0-9]:*'connection re'*) sleep $pause ;; *) echo "$error" >&2; exit 1 ;; esac
-done
-sync -f /var/lib/containerd`
+done`
   on.waiting(`image ${name}`, limitSeconds)
   await on.run(script, { what: `pull ${name}`, timeoutSeconds: limitSeconds }).catch((error: unknown) => {
     if (!hasCode(error, 'command-failed')) throw error

@@ -38,7 +38,7 @@ const lab = {
 }
 const { push: installRegistry, env } = await makeOperator(folder, lab)
 const stateFolder = join(env.XDG_STATE_HOME, 'andamio/e2e-builder')
-const [inventory, sources] = [join(folder, 'lab.yaml'), join(folder, 'Prácticas 1')]
+const [inventory, sources] = [join(folder, 'images.yaml'), join(folder, 'Prácticas 1')]
 const hub = `${two.address}:5002`
 const certs = '/etc/containerd/certs.d'
 const ctr = ['ctr', '--namespace', 'k8s.io', 'images']
@@ -180,9 +180,9 @@ step("buildah's archives and layouts are loaded under their names", async () => 
     '--storage-driver',
     'vfs',
   ]
-  await $`${buildah} bud --quiet --tag local ${sources}`
+  await $`${buildah} bud --quiet --tag docker.io/ana/broker:v1 ${sources}`
   for (const [format, name] of Object.entries(loaded))
-    await $`${buildah} push --quiet local ${`${format}:${join(folder, format)}:${name}`}`
+    await $`${buildah} push --quiet docker.io/ana/broker:v1 ${`${format}:${join(folder, format)}:${name}`}`
   await image('load', ...Object.keys(loaded).map(format => join(folder, format)))
   for (const name of Object.values(loaded)) await expectPage(name, 'first')
   expect(await image('list')).toMatch(/ana\/broker:v1 .*hola:latest .*4 loaded images/s)

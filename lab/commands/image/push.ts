@@ -170,7 +170,7 @@ async function track<T>({ emit }: Run, task: string, work: (report: (count: Coun
     const result = await work(count => {
       latest = count
     })
-    send({ detail: 'done', ended: 'ok' })
+    send({ ended: 'ok' })
     return result
   } catch (error) {
     send({ ended: 'failed' })
