@@ -12,6 +12,7 @@ import { cluster } from '../../../kube/api/cluster.ts'
 import { conditionOf, type Node, type Pod } from '../../../kube/api/objects.ts'
 import { formatRestarts, podState } from '../../../kube/api/readiness.ts'
 import { hasCluster } from '../../inventory/own-roles.ts'
+import { withOtherLabs } from '../../steps/access/other-labs.ts'
 import { findUnserved } from '../../steps/apps/unserved.ts'
 import { adviseOnCluster } from '../../steps/cluster/manual-cluster.ts'
 import type { Cause } from './causes.ts'
@@ -201,7 +202,7 @@ function requireReady(run: Run, state: LabState): void {
         code: 'lab-not-ready',
         message: `The lab ${run.lab.name} does not exist`,
         cause: `none of its ${counted(run.lab.hosts.length, 'host')} exists`,
-        next: adviseUp(run, 'Build it'),
+        next: withOtherLabs(run, adviseUp(run, 'Build it')),
       },
       exitCode.unreachable,
     )
@@ -221,7 +222,7 @@ function notReady(
       code: 'lab-not-ready',
       message: `The lab ${run.lab.name} is not ready`,
       cause: [...unavailable, ...unready].join('; '),
-      next: first ? `Begin with ${first.part}: ${first.next}` : adviseOnCluster(run, 'Start it'),
+      next: withOtherLabs(run, first ? `Begin with ${first.part}: ${first.next}` : adviseOnCluster(run, 'Start it')),
     },
     unavailable.length > 0 ? exitCode.unreachable : exitCode.failed,
   )
