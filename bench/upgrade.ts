@@ -15,7 +15,7 @@ import { cacheFolder } from '../engine/play/folders.ts'
 import { labLayout } from '../engine/state/layout.ts'
 import { addressIn, operatorAddressIndex, readRecord } from '../engine/state/subnet.ts'
 import { stepsForVersion } from '../mirror/kubernetes-versions.ts'
-import { selectParts } from '../mirror/lab-parts.ts'
+import { followChoice } from '../mirror/lab-parts.ts'
 import { startMirror } from '../mirror/serve.ts'
 import { partOf } from '../mirror/step-key.ts'
 import { mirrorSteps } from '../mirror/steps.ts'
@@ -46,7 +46,7 @@ async function upgradeByHand(): Promise<void> {
   const authority = await openCa(stateFolder, lab.name)
   const mirror = { address, stateFolder, cacheFolder: cacheFolder(), authority }
   const parts = stepsForVersion(minor, mirrorSteps).map(async step => [step.name, await partOf(cacheFolder(), step)])
-  selectParts(stateFolder, { parts: Object.fromEntries(await Promise.all(parts)) })
+  followChoice(stateFolder, { inUse: { parts: Object.fromEntries(await Promise.all(parts)) } })
   await startMirror(mirror, new AbortController().signal)
   const sshConfig = await lab.writeSshConfig(['cp', ...workers])
   const { sent, failed } = await cluster.underLoad(async () => {

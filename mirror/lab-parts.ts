@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'
 import { AndamioError } from '../engine/errors.ts'
+import type { Failure } from '../engine/report/events.ts'
 import { writeFileAtomically } from '../engine/state/atomic.ts'
 import { labSoftwareSchema } from '../kube/lab-versions.ts'
 import { keepOnlyParts } from './lab-links.ts'
@@ -40,6 +41,17 @@ export function readLabParts(stateFolder: string): LabParts | undefined {
   }
 }
 
+/** The failure of `readLabParts`, if any. */
+export function findPartsDamage(stateFolder: string): Failure | undefined {
+  try {
+    readLabParts(stateFolder)
+    return undefined
+  } catch (error) {
+    if (error instanceof AndamioError) return error.failure
+    throw error
+  }
+}
+
 export async function writeLabParts(cacheFolder: string, stateFolder: string, record: LabParts): Promise<void> {
   const [file, text] = [partsFile(stateFolder), `${JSON.stringify(record, undefined, 2)}\n`]
   if (!existsSync(file) || readFileSync(file, 'utf8') !== text) writeFileAtomically(file, text)
@@ -48,15 +60,23 @@ export async function writeLabParts(cacheFolder: string, stateFolder: string, re
 
 type Selection = Partial<Pick<LabParts, 'parts' | 'versions'>>
 
-const selected = new Map<string, Selection>()
-
-/** Lets this process use other parts than the recorded ones, as an update does until it has succeeded. */
-export function selectParts(stateFolder: string, selection: Selection): void {
-  selected.set(stateFolder, selection)
+/** Holds the choice of a run. */
+interface Chooser {
+  readonly inUse: Selection | undefined
 }
 
-export const selectedParts = (stateFolder: string): Selection | undefined =>
-  selected.get(stateFolder) ?? readLabParts(stateFolder)
+/** Providers and the mirror's servers know a lab only by its state folder. */
+const choosers = new Map<string, Chooser>()
+
+/** From now on, this process asks `chooser` and not the record, which an update writes only once it has succeeded. */
+export function followChoice(stateFolder: string, chooser: Chooser): void {
+  choosers.set(stateFolder, chooser)
+}
+
+export function selectedParts(stateFolder: string): Selection | undefined {
+  const chooser = choosers.get(stateFolder)
+  return chooser ? chooser.inUse : readLabParts(stateFolder)
+}
 
 /** The folder of the lab's build of a step, or else of the current one. It may not exist. */
 export async function partFolder(cacheFolder: string, stateFolder: string, step: MirrorStep): Promise<string> {

@@ -7,7 +7,7 @@ import { checkpointsFolder, labLayout, listCheckpoints, stateOfCheckpoint } from
 import { inferParts } from './earlier-parts.ts'
 import { debianGo, goCachesIn } from './go-toolchain.ts'
 import { listKeptParts } from './lab-links.ts'
-import { readLabParts } from './lab-parts.ts'
+import { findPartsDamage, readLabParts } from './lab-parts.ts'
 import type { MirrorStep } from './step.ts'
 import { folderOf, keyOf } from './step-key.ts'
 import { lockStep } from './step-lock.ts'
@@ -46,9 +46,7 @@ export async function findStaleParts(
       stale.set(name, [...(stale.get(name) ?? []), join(root, step, entry)])
     }
   }
-  const needed = new Map(
-    labs.flatMap(listUsers).flatMap(({ user, state }) => listPartsOf(cacheFolder, state).map(part => [part, user])),
-  )
+  const needed = new Map(labs.flatMap(lab => listNeededParts(cacheFolder, lab)))
   const users = await foldersInUse([...stale.keys()].map(name => join(root, name)))
   return Promise.all(
     [...stale].map(async ([name, paths]) => {
@@ -58,13 +56,16 @@ export async function findStaleParts(
   )
 }
 
-const listUsers = (lab: string): readonly { readonly user: string; readonly state: string }[] => [
-  ...listCheckpoints(lab).map(name => ({
-    user: `the checkpoint ${name} of the lab ${basename(lab)}`,
-    state: stateOfCheckpoint(join(checkpointsFolder(lab), name)),
-  })),
-  { user: `the lab ${basename(lab)}`, state: lab },
-]
+/** Each with the lab or checkpoint that needs it. A checkpoint whose record is damaged still has its links. */
+function listNeededParts(cacheFolder: string, lab: string): readonly (readonly [part: string, user: string])[] {
+  const user = `the lab ${basename(lab)}`
+  const ofCheckpoints = listCheckpoints(lab).flatMap(name => {
+    const state = stateOfCheckpoint(join(checkpointsFolder(lab), name))
+    const parts = findPartsDamage(state) ? listKeptParts(state) : listPartsOf(cacheFolder, state)
+    return parts.map(part => [part, `the checkpoint ${name} of ${user}`] as const)
+  })
+  return [...ofCheckpoints, ...listPartsOf(cacheFolder, lab).map(part => [part, user] as const)]
+}
 
 function listPartsOf(cacheFolder: string, lab: string): readonly string[] {
   const isOnThisMachine = existsSync(labLayout(lab).network)

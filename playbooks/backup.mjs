@@ -17,6 +17,6 @@ await command('backup', {
   ],
   exits: [0, 2, 64, 65, 69, 70, 75, 130],
   steps: ({ backup }, { values, extra }) => [
-    backup({ out: values.out, key: values.key, volumes: extra.volumes !== false }),
+    backup({ out: values.out, key: values.key, volumes: extra.volumes !== false, concludes: true }),
   ],
 })

@@ -108,33 +108,13 @@ it('names the files that change while they are read', async () => {
   expect(changed).toEqual(['/db'])
 })
 
-const measure = async (path: string, since = new Date(0)) => parseUsage(await root().sh(usageScript(path, since)))
+const measure = async (path: string) => parseUsage(await root().sh(usageScript(path)))
 
 it('measures a folder, and the room for one that does not exist', async () => {
   const [there, missing] = [await measure('/srv/zeros'), await measure('/srv/no/such')]
   expect(there.diskBytes).toBeGreaterThanOrEqual(204800)
   expect(missing.freeBytes).toBeGreaterThan(0)
-  expect([there.newerFiles, missing.diskBytes]).toEqual([1, undefined])
-})
-
-it.each([
-  [':', 0],
-  ['echo more >>share/kept/a', 1],
-  ['cp -p outside/a share/kept/copy', 1],
-  ['tar -c outside | tar -xC share', 2],
-  ['mv outside/a share', 1],
-  ['mv outside share/kept', 2],
-  ['ln -s kept share/link', 1],
-])('counts the files that a restore would lose after `%s`', async (command, count) => {
-  await root().sh(
-    'rm -rf /srv/count; mkdir -p /srv/count/outside /srv/count/share/kept; cd /srv/count; touch outside/a outside/b share/kept/a share/kept/b',
-  )
-  const since = new Date(Date.now() + 1)
-  // File times follow a coarse clock.
-  await root().sh(
-    `cd /srv/count; until touch now; [ "$(date -r now +%s%3N)" -gt ${since.getTime()} ]; do :; done; ${command}`,
-  )
-  expect((await measure('/srv/count/share', since)).newerFiles).toBe(count)
+  expect(missing.diskBytes).toBeUndefined()
 })
 
 it('tells an empty folder by the size of its section', async () => {

@@ -8,6 +8,7 @@ import { tar } from '../../engine/archive/tar.ts'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { nodePaths } from '../kubeadm/config.ts'
+import type { FileIndex } from './file-index.ts'
 import type { BackupKey } from './key.ts'
 
 /** The section with `snapshot.db`, and the cluster's keys below their own paths. */
@@ -39,6 +40,8 @@ const index = z.object({
   volumes: z.array(z.object({ host: z.string(), path: z.string(), diskBytes: z.number() })),
   /** The volumes that changed while they were read. Earlier releases did not record them. */
   inconsistent: z.array(z.object({ host: z.string(), path: z.string() })).optional(),
+  /** An `ObjectIndex`. Missing up to 0.7.0, and if the API did not answer. */
+  objects: z.record(z.string(), z.string()).optional(),
   /** Position of each section in the tar archive. */
   sections: z.record(z.string(), z.object({ start: z.number(), bytes: z.number() })),
 })
@@ -96,14 +99,18 @@ async function* tarOf({ state, sections: sources, ...metadata }: Contents): Asyn
   yield tar([...files, { path: indexName, mode: 0o600, content: text }])
 }
 
-/** Reads the whole file: age authenticates every chunk, and the end. Throws `backup-key-wrong` or `backup-damaged`. */
-export async function readBackup(file: string, key: BackupKey): Promise<Backup> {
+/**
+ * Reads the whole file: age authenticates every chunk, and the end. `fileIndex` receives the files of its sections.
+ * Throws `backup-key-wrong` or `backup-damaged`.
+ */
+export async function readBackup(file: string, key: BackupKey, fileIndex?: FileIndex): Promise<Backup> {
   const { Parser } = await import('tar')
   const entries: Promise<[string, Buffer]>[] = []
   const parser = new Parser({
     filter: path => path === indexName || stateName.test(path) || encryptionNames.includes(path),
     onReadEntry: entry => entries.push(entry.concat().then(content => [entry.path, content])),
   })
+  fileIndex?.collect(parser)
   for await (const chunk of decrypt(file, key)) parser.write(chunk)
   parser.end()
   const files = new Map(await Promise.all(entries))

@@ -123,32 +123,17 @@ export interface Usage {
   readonly freeBytes: number
   /** Undefined if there is no such folder. */
   readonly diskBytes: number | undefined
-  readonly newerFiles: number
-  readonly hasFiles: boolean
 }
 
-/** A smaller difference between two clocks may be only the latency of the request. */
-export const minClockLagSeconds = 5
-
-/**
- * Reads only. Counts the files that changed or arrived after `since`, by ctime: `cp -p`, `tar` and `mv` keep the mtime.
- * Moving a folder changes only its own ctime, so all files in such a folder count. The cutoff moves back if the host's
- * clock is behind now, or was `lagSeconds` behind at that time.
- */
-export const usageScript = (folder: string, since: Date, lagSeconds = 0): string => sh`
+/** Reads only. */
+export const usageScript = (folder: string): string => sh`
 parent=${folder}
 while [ ! -d "$parent" ]; do parent=$(dirname "$parent"); done
 echo $(($(stat -fc '%a * %S' "$parent/")))
 cd ${folder} 2>/dev/null || exit 0
-du -sB1 . 2>/dev/null | cut -f 1
-behind=$((${Math.floor(Date.now() / 1000)} - $(date +%s)))
-if [ "$behind" -lt ${Math.max(minClockLagSeconds, lagSeconds)} ]; then behind=${lagSeconds}; fi
-since=@$((${Math.floor(since.getTime() / 1000)} - behind)).${String(since.getMilliseconds()).padStart(3, '0')}
-find . -mindepth 1 -newerct "$since" '(' ! -type d -o ! -newermt "$since" ')' -prune \
-  -exec sh -c 'find "$@" ! -type d -printf .' sh {} + 2>/dev/null | wc -c
-find . ! -type d -printf 1 -quit 2>/dev/null || :`
+du -sB1 . 2>/dev/null | cut -f 1`
 
 export function parseUsage(output: string): Usage {
-  const [freeBytes = 0, diskBytes, newerFiles = 0, anyFile] = output.trim().split('\n').map(Number)
-  return { freeBytes, diskBytes, newerFiles, hasFiles: anyFile === 1 || newerFiles > 0 }
+  const [freeBytes = 0, diskBytes] = output.trim().split('\n').map(Number)
+  return { freeBytes, diskBytes }
 }

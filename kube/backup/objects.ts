@@ -2,7 +2,7 @@
 
 import { resolve } from 'node:path/posix'
 import { isWithin } from '../../engine/resources/prerequisites.ts'
-import { builtInKinds } from '../api/kinds.ts'
+import { builtInKinds, rareCoreKinds, type ServedKind } from '../api/kinds.ts'
 import { type KubeObject, type Node, type PersistentVolume, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { restoredNodeMessage } from '../api/readiness.ts'
@@ -59,7 +59,22 @@ async function listHostPaths(api: ClusterReader): Promise<ReadonlyMap<string, st
 }
 
 /** Kinds that the cluster keeps writing by itself. */
-const systemKinds = ['Node', 'Lease', 'EndpointSlice', 'CertificateSigningRequest', 'IPAddress', 'ServiceCIDR']
+const systemKinds = [
+  'Node',
+  'Lease',
+  'Endpoints',
+  'EndpointSlice',
+  'CertificateSigningRequest',
+  'IPAddress',
+  'ServiceCIDR',
+]
+
+export const listUserKinds = async (api: Pick<ClusterReader, 'otherKinds'>): Promise<readonly ServedKind[]> =>
+  [...builtInKinds, ...rareCoreKinds, ...(await api.otherKinds())].filter(({ kind }) => !systemKinds.includes(kind))
+
+/** The claims that a StatefulSet has made hold the user's files. */
+export const isUserObject = (object: KubeObject): boolean =>
+  !object.metadata.ownerReferences?.length && (object.kind === 'PersistentVolumeClaim' || !isMadeByKubernetes(object))
 
 interface Times {
   readonly creationTimestamp?: string
@@ -72,7 +87,7 @@ interface Times {
 
 /** Objects that were created or edited since `time`, as `Secret shop/db`. Skips those that Kubernetes manages. */
 export async function listEditedSince(api: ClusterReader, time: Date): Promise<readonly string[]> {
-  const kinds = [...builtInKinds, ...(await api.otherKinds())].filter(({ kind }) => !systemKinds.includes(kind))
+  const kinds = await listUserKinds(api)
   const objects = await Promise.all(kinds.map(kind => api.listMetadata(kind, {})))
   function isNewer({ creationTimestamp, managedFields = [] }: Times): boolean {
     const edits = managedFields
@@ -81,9 +96,6 @@ export async function listEditedSince(api: ClusterReader, time: Date): Promise<r
     // These times are rounded down to seconds.
     return [creationTimestamp, ...edits].some(edit => Date.parse(edit ?? '') + 1000 > time.getTime())
   }
-  // The claims that a StatefulSet has made hold the user's files.
-  const isUserObject = (object: KubeObject): boolean =>
-    !object.metadata.ownerReferences?.length && (object.kind === 'PersistentVolumeClaim' || !isMadeByKubernetes(object))
   return objects
     .flat()
     .filter(object => isUserObject(object) && isNewer(object.metadata))

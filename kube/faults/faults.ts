@@ -33,6 +33,12 @@ export type Fault =
   | { readonly kind: 'powered-off'; readonly host: string }
   | { readonly kind: 'no-forwarding'; readonly host: string }
 
+export type HostFault = Exclude<Fault, FieldFault>
+
+/** Whether the fault is in a running host's memory only. */
+export const endsAtBoot = (fault: Fault): fault is HostFault =>
+  fault.kind === 'no-forwarding' || (fault.kind === 'stopped' && isUnit(fault.name))
+
 interface Handler<F> {
   /** What is broken, by the name that `status` gives it. */
   part(fault: F): string

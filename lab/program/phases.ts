@@ -10,7 +10,6 @@ import { prepareRegistry, removeOldBuilds } from '../commands/up/old-builds.ts'
 import { needLaterVersion, prepareUpgrade, upgradeControlPlanes, upgradeNodes } from '../commands/up/upgrade.ts'
 import { resumeForward } from '../daemons/background-forward.ts'
 import type { OwnRoles } from '../inventory/own-roles.ts'
-import { needNoRestore } from '../state/restore-marker.ts'
 import { credentials } from '../steps/access/credentials.ts'
 import { updateKubeconfig } from '../steps/access/kubeconfig.ts'
 import { warnOfUnserved } from '../steps/apps/unserved.ts'
@@ -31,8 +30,10 @@ import { surveyControlPlane } from '../steps/cluster/survey.ts'
 import { awaitWorkloadStatus } from '../steps/cluster/workload-status.ts'
 import { storeProtection } from '../steps/hosts/protect.ts'
 import { askToRetire, retire } from '../steps/hosts/retire.ts'
+import { needNoRestore } from '../steps/hosts/state-folder.ts'
 import { installTools } from '../steps/hosts/tools.ts'
 import { imageBuilder, imageBuilderAfterImport } from '../steps/sources/image-builder.ts'
+import { distributeLoadedImages } from '../steps/sources/loaded-images.ts'
 import { mirror } from '../steps/sources/mirror.ts'
 import { recordUpgrade } from '../steps/sources/parts.ts'
 import { supply } from '../steps/sources/supply.ts'
@@ -62,7 +63,7 @@ export interface Phases {
   surveyLab(): readonly Step[]
   /** Performs these plays in order, with further control planes, external etcd and upgrades between them. */
   buildCluster(plays: ClusterPlays): Step
-  /** Updates the kubeconfig, removes old builds and hosts no longer in the inventory, and creates credentials. */
+  /** Updates the kubeconfig and loaded images, removes old builds and hosts no longer in the inventory, and creates credentials. */
   retireHosts(): readonly Step[]
   /** Applies the inventory's own roles, checks the control plane, and waits until the lab serves requests. */
   finish(): readonly Step[]
@@ -86,6 +87,7 @@ export const upPhases = (ownRoles: OwnRoles): Phases => ({
     ),
   retireHosts: () => [
     updateKubeconfig(),
+    distributeLoadedImages(),
     // Nodes that leave keep the export until now: their pods have used it while they were drained.
     retire(play('Restrict the NFS export to the remaining nodes', { on: 'storage', roles: [nfsServerNarrowed] })),
     removeOldBuilds(),

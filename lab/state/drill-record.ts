@@ -6,14 +6,15 @@ import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { writePrivateFile } from '../../engine/pki/authority.ts'
 import type { Run } from '../../engine/play/run.ts'
-import { defineStep, type Step } from '../../engine/play/step.ts'
-import { type Fault, isFault } from '../../kube/faults/faults.ts'
+import { type Fault, type HostFault, isFault } from '../../kube/faults/faults.ts'
 
 export interface DrillRecord {
   readonly name: string
   readonly startedAt: string
   readonly hintsShown: number
   readonly faults: readonly Fault[]
+  /** The faults that a checkpoint's restart removes, until they are injected again. */
+  readonly suspended?: readonly HostFault[]
 }
 
 type LabContext = Pick<Run, 'stateFolder' | 'lab'>
@@ -47,23 +48,3 @@ export async function readDrillRecord(run: LabContext): Promise<DrillRecord | un
 
 export const endDrillHint = ({ lab }: LabContext): string =>
   `After your repair: ${commandFor(lab, 'drill', 'judge')}\nTo give up: ${commandFor(lab, 'drill', 'undo')}`
-
-/** Throws `drill-active`. */
-export function refuseDuringDrill(run: LabContext, cause: string): void {
-  if (!isDrillActive(run)) return
-  throw new AndamioError({
-    code: 'drill-active',
-    message: `A drill is active on the lab ${run.lab.name}; nothing was changed`,
-    cause,
-    next: endDrillHint(run),
-  })
-}
-
-/** Only a reminder: `up` is a valid repair, and the only one for a stopped host. */
-export const remindOfDrill = (): Step =>
-  defineStep({
-    title: 'Look for an active drill',
-    async perform(run: Run): Promise<void> {
-      if (isDrillActive(run)) run.remind(`A drill is active on this lab.\n${endDrillHint(run)}`)
-    },
-  })

@@ -16,6 +16,7 @@ import { typeAnswers } from '../../engine/play/testing/terminal.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { type AnyObject, type Pod, refOf } from '../../kube/api/objects.ts'
+import { indexKeyOf, indexObjects, type ObjectIndex } from '../../kube/backup/object-index.ts'
 import { listEditedSince } from '../../kube/backup/objects.ts'
 import { podsOfWorkload } from '../../kube/manifest/diagnosis.ts'
 import {
@@ -407,9 +408,12 @@ test('a restore without volumes names the volumes and the folders that do not ma
     expect.stringMatching(/_deleted_pvc-1 is gone.* claim shop\/deleted/),
     expect.stringMatching(/_newer_pvc-1, which were those of claim shop\/newer/),
   ])
-  const plan = (since: Date) => perform(async run => run.consent(await findNewerVolumes(api, since)), { check: true })
-  expect(await plan(new Date(0))).toContainEqual(expect.stringMatching(/claim shop\/kept, .* stay in .*_kept_pvc-1/))
-  expect(await plan(new Date(Date.now() + 2000))).toEqual([])
+  const plan = (index: ObjectIndex) =>
+    perform(async run => run.consent(await findNewerVolumes(api, volume => !(indexKeyOf(volume) in index))), {
+      check: true,
+    })
+  expect(await plan({})).toContainEqual(expect.stringMatching(/claim shop\/kept, .* stay in .*_kept_pvc-1/))
+  expect(await plan(await indexObjects(api))).toEqual([])
 })
 
 test('a new storage host gets the folders of its volumes, and the pods with its mounts are replaced once', async () => {

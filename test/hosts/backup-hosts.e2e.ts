@@ -140,7 +140,11 @@ describe('backup and restore', () => {
     expect(exit).toBe(2)
     expect(events.flatMap(event => (event.type === 'notice' && event.loss) || [])).toMatchObject([
       { host: 'cluster', what: 'all later changes to its objects' },
-      { host: 'nfs', what: 'the present content of /mnt/nfs-share', detail: 'with 2 newer files' },
+      {
+        host: 'nfs',
+        what: 'the present content of /mnt/nfs-share',
+        detail: 'with 2 files that the backup lacks (new, thesis.txt)',
+      },
     ])
     await nfs.sh('mount -t tmpfs -o size=1m none /mnt/nfs-share')
     expectRefusal(await run('restore', '--yes'), 'disk-full')
@@ -165,6 +169,7 @@ describe('backup and restore', () => {
     expect(await etcdctl('member list')).toContain(`cp, https://${cp.address}:2380`)
     expect(await cp.sh(`${etcdctlScript}\n${putFiller}`)).toBe('OK')
     await etcdctl('del filler')
+    expect(JSON.stringify((await run('plan', archive, '--check')).events)).not.toContain('the present content')
   })
 
   step("the user's own key and folder come back, and the export follows a renamed host", async () => {
@@ -285,7 +290,7 @@ for name in ${ours.join(' ')}; do mkdir $name; echo ${clusterUid} >$name/etcd.db
 for (const { release, chapter, kubernetesVersion } of listBackups())
   step(`a backup of the release ${release} is restored over another cluster`, async () => {
     const fixture = (name: string): string => fixtureOf(release, name)
-    const replaced = ['with 2,001 files', 'with 2 files'][chapter - 1] ?? 'with 1 file'
+    const replaced = chapter === 1 ? 'with 2,001 files that the backup lacks' : '1 changed file (thesis.txt)'
     await writeInventory({ vars: { kubernetes: { version: kubernetesVersion } } })
     await writeFile(at('release.key'), await readFile(fixture('backup-key.txt')), { mode: 0o600 })
     await etcdctl('put day sunday')

@@ -92,7 +92,7 @@ step('change', async () => {
   expect(exit, 'exit status of --check').toBe(2)
   const losses = events.flatMap(event => (event.type === 'notice' && event.loss ? [event.text] : [])).join('\n')
   expect(losses).toContain('ConfigMap default/newer')
-  expect(losses).toContain('worker1: the present content of /srv/volumes, with 1 newer file')
+  expect(losses).toContain('worker1: the present content of /srv/volumes, with 1 file that the backup lacks (newer)')
 })
 
 step('in-place', async () => {

@@ -12,6 +12,7 @@ import { cacheFolder } from '../../engine/play/folders.ts'
 import { httpStatus } from '../../engine/process/daemon.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { runTool } from '../../kube/images/tool.ts'
+import { listUndeclared } from '../../lab/state/entries.ts'
 import { stepsToBuild } from '../../mirror/build-mirror.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
 import { mirrorSteps } from '../../mirror/steps.ts'
@@ -171,6 +172,10 @@ step('a student has tools on the nodes, a namespace that lasts, and ports in the
   const port = await findFreePort()
   await lab.succeed('forward', '--background', `${port}:30080`)
   await expect.poll(() => httpStatus(`http://127.0.0.1:${port}/healthz`)).toBe(200)
+})
+
+step('every entry of the state folder is declared', async () => {
+  expect(listUndeclared(lab.stateFolder, ['file-manager'])).toEqual([])
 })
 
 step('down leaves nothing', async () => {

@@ -5,18 +5,19 @@ import { LockedOutError } from '../../../engine/connection/failures.ts'
 import { AndamioError, fileUnwritable } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { labKey } from '../../../engine/inventory/lab.ts'
+import { conclude, suggest } from '../../../engine/play/closing.ts'
 import { hasVanished, sharedTarget, withRetiredHosts } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { megabytes } from '../../../engine/report/text.ts'
 import { unknown } from '../../../engine/resource/resource.ts'
+import { isWithin } from '../../../engine/resources/prerequisites.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
-import { foldersIn } from '../../../engine/state/layout.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { type Contents, controlPlaneSection, type State, writeBackup } from '../../../kube/backup/archive.ts'
-import { minClockLagSeconds } from '../../../kube/backup/folders.ts'
 import { createKey, defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
+import { indexObjects, type ObjectIndex } from '../../../kube/backup/object-index.ts'
 import { alarmsScript, identityScript, packControlPlane, parseIdentity } from '../../../kube/backup/snapshot.ts'
 import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { etcdDataScript, parseEtcdData } from '../../../kube/control-plane/etcd-data.ts'
@@ -24,8 +25,9 @@ import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { expectPresent, parseFiles } from '../../../kube/nodes/target.ts'
 import { findUsedBuilds, pinBuilds, readBuildLog } from '../../../kube/registry/builds.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
-import { refuseDuringDrill } from '../../state/drill-record.ts'
-import { refuseDuringRestore } from '../../state/restore-marker.ts'
+import { listBackedUp } from '../../state/entries.ts'
+import { throwIfBlocked } from '../../state/unfinished.ts'
+import { remindOfLoadedImages } from '../../steps/sources/loaded-images.ts'
 import { tryReadOn } from '../../steps/storage/host-data.ts'
 import {
   addressOf,
@@ -53,6 +55,8 @@ export interface BackupOptions {
   readonly skipsAbsentHosts?: boolean
   /** Printed instead of the file's name and size, which a plan cannot predict. */
   readonly occasion?: string
+  /** The backup is the purpose of the run, whose output ends with it. */
+  readonly concludes?: boolean
 }
 
 const title = 'Back up the lab'
@@ -68,14 +72,15 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
       'restore could not rebuild it',
       'Take a snapshot with etcdctl.',
     )
-  refuseDuringRestore(run)
-  refuseDuringDrill(run, 'A backup would include the injected fault.')
+  throwIfBlocked(run, 'backup')
   const time = new Date().toISOString()
   const file = resolve(options.out ?? defaultFile(labKey(run.lab), time))
   const keyFile = resolve(options.key ?? defaultKeyFile())
   const isNewKey = options.key === undefined && !existsSync(keyFile)
   if (!isNewKey) await readKey(keyFile)
   if (existsSync(file)) throw fileUnwritable(file, new Error('it exists, and a backup never replaces a file'))
+  for (const path of [file, keyFile].filter(path => isWithin(path, run.stateFolder)))
+    run.remind(`${path} is in the lab's state folder, where down and a revert delete it. Move it elsewhere.`)
 
   const { sources, etcdBytes, ...identity } = await findSources(run)
   const isEmpty = await hasStartedEmpty(run, sources.member)
@@ -91,18 +96,33 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
   const bytes = [...sizes.values()].reduce((sum, size) => sum + size)
   requireFreeSpace('this machine', file, bytes, await freeBytesAt(file))
   const omitted = hasVolumes ? await findOmittedVolumes(run, folders) : []
+  remindOfLoadedImages(run)
 
   // Filled while the sections are packed, before the archive's index is written.
   const inconsistent: Volume[] = []
   async function perform(): Promise<void> {
     if (isNewKey) await createDefaultKey(run)
     const hosts = [...run.found].flatMap(([host, { is }]) => (is === 'running' ? [host] : []))
-    const [secondsBehind, builds] = await Promise.all([readClockLags(run, hosts), listUsedBuilds(run)])
+    // The index precedes the snapshot, so an object that is written in between counts as lost rather than as saved.
+    const [secondsBehind, builds, objects] = await Promise.all([
+      readClockLags(run, hosts),
+      listUsedBuilds(run),
+      isEmpty ? undefined : tryIndexObjects(run),
+    ])
     function pack(volume: Contents['volumes'][number]) {
       const bytesLeft = volumes.slice(volumes.indexOf(volume)).reduce((sum, { diskBytes }) => sum + diskBytes, 0)
       return packVolume(run, volume, bytesLeft, () => inconsistent.push({ host: volume.host, path: volume.path }))
     }
-    const about = { lab: run.lab.name, time, ...identity, storageAddress, volumes, secondsBehind, inconsistent }
+    const about = {
+      lab: run.lab.name,
+      time,
+      ...identity,
+      storageAddress,
+      volumes,
+      secondsBehind,
+      inconsistent,
+      objects,
+    }
     const contents = { ...about, state: await readState(run), sections: await sectionsOf(run, sources, volumes, pack) }
     await mkdir(dirname(file), { recursive: true, mode: 0o700 })
     await writeBackup(file, await readKey(keyFile), contents)
@@ -117,11 +137,14 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
     after: occasion ? 'saved' : megabytes(size),
   }))
   await playTasks(run, title, [{ target: sharedTarget, kind: 'backup', id: occasion ?? file, changes, perform }])
+  const saved = `the lab "${run.lab.name}"${hasVolumes ? '' : ', without its volumes,'}`
+  if (options.concludes) conclude(run, `${saved} ${run.options.check ? 'would be' : 'is'} backed up`)
   if (run.options.check) return
   const restore = commandFor(run.lab, 'restore', file, ...(options.key ? ['--key', keyFile] : []))
-  const advice = isEmpty ? '' : ` To restore it:\n${restore}`
+  const advice = isEmpty || options.concludes ? '' : ` To restore it:\n${restore}`
   const text = `Wrote and verified ${quote(file)} (${megabytes((await stat(file)).size)}).${advice}`
   run.emit({ type: 'notice', level: 'info', text, path: file, data: { inconsistent: inconsistent.map(showFolder) } })
+  if (options.concludes && !isEmpty) suggest(run, restore, 'to go back to it')
 }
 
 /** Tags of the builds that the registry must keep for this backup: all, if the API does not answer. */
@@ -130,6 +153,16 @@ export async function listUsedBuilds(run: Run): Promise<string[]> {
   if (builds.length === 0) return []
   const used = run.api(cluster).then(api => findUsedBuilds(expectPresent(api, 'The cluster').reader, builds))
   return (await used.catch(() => builds)).map(({ tag }) => tag)
+}
+
+/** A cluster whose API is broken can still be backed up. A restore says that the index is missing. */
+async function tryIndexObjects(run: Run): Promise<ObjectIndex | undefined> {
+  try {
+    return await indexObjects(expectPresent(await run.api(cluster), 'The cluster').reader)
+  } catch (error) {
+    if (!(error instanceof AndamioError)) throw error
+    return undefined
+  }
 }
 
 async function createDefaultKey(run: Run): Promise<void> {
@@ -214,7 +247,10 @@ async function findVolumes(
 const backupImpossible = (message: string, cause: string, next: string): AndamioError =>
   new AndamioError({ code: 'backup-impossible', message: `${message}, so no backup was made`, cause, next })
 
-/** Host clocks stop while a laptop sleeps. A restore needs their lag to find files newer than this backup. */
+/** A smaller difference between two clocks may be only the latency of the request. */
+const minClockLagSeconds = 5
+
+/** Host clocks stop while a laptop sleeps. Without an index, a restore needs their lag to find newer objects. */
 async function readClockLags(run: Run, hosts: readonly string[]): Promise<Record<string, number>> {
   const lags = hosts.map(async host => {
     const requestedAt = Math.floor(Date.now() / 1000)
@@ -226,12 +262,10 @@ async function readClockLags(run: Run, hosts: readonly string[]): Promise<Record
 
 /** The lab's CA, certificates and tokens. Without SSH keys and the provider's records, which belong to the hosts. */
 async function readState(run: Run): Promise<State> {
-  const pki = foldersIn(join(run.stateFolder, 'pki')).filter(name => /\.(crt|key)$/.test(name))
-  const tokens = systemsIn(run).flatMap(({ system, use }) => (use.credentials ? [`${system.name}.json`] : []))
-  const paths = [...pki.map(name => `pki/${name}`), 'registry.json', ...tokens]
-  const files = paths
-    .filter(path => existsSync(join(run.stateFolder, path)))
-    .map(async path => [path, await readFile(join(run.stateFolder, path))] as const)
+  const systems = systemsIn(run).flatMap(({ system, use }) => (use.credentials ? system.name : []))
+  const files = listBackedUp(run.stateFolder, systems).map(
+    async path => [path, await readFile(join(run.stateFolder, path))] as const,
+  )
   return new Map(await Promise.all(files))
 }
 

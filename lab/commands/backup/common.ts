@@ -49,13 +49,8 @@ export const contains = (outer: Volume, inner: Volume): boolean =>
 export const addressOf = (run: Run, volume: Volume | undefined): string | undefined =>
   volume && run.view(volume.host).lab.addressOf(volume.host).value
 
-export async function readDiskUsage(
-  run: Run,
-  { host, path }: Volume,
-  since = new Date(),
-  lagSeconds = 0,
-): Promise<Usage> {
-  const answer = await run.reach().readOn(host, usageScript(path, since, lagSeconds), 1800)
+export async function readDiskUsage(run: Run, { host, path }: Volume): Promise<Usage> {
+  const answer = await run.reach().readOn(host, usageScript(path), 1800)
   return parseUsage(expectPresent(answer, `The size of ${path} on ${host}`))
 }
 

@@ -1,5 +1,5 @@
 import { readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
-import { basename, join } from 'node:path'
+import { basename, join, relative } from 'node:path'
 import { beforeEach, expect, it, vi } from 'vitest'
 import { adviseRestore } from '../../../engine/inventory/command-for.ts'
 import { writeFileAtomically } from '../../../engine/state/atomic.ts'
@@ -9,7 +9,7 @@ import { pinBuilds } from '../../../kube/registry/builds.ts'
 import { writeEncryptedFile } from '../../testing/backups.ts'
 import { findBackedUpBuilds, newestBackup, recordBackup } from './history.ts'
 
-const stateFolder = useEmptyFolder()
+const [stateFolder, elsewhere] = [useEmptyFolder(), useEmptyFolder()]
 
 const now = Date.parse('2026-03-10T12:00:00Z')
 const newest = () => newestBackup({ stateFolder }, { now })
@@ -17,7 +17,7 @@ const newest = () => newestBackup({ stateFolder }, { now })
 beforeEach(() => void vi.stubEnv('XDG_CONFIG_HOME', stateFolder))
 
 async function record(name: string, hoursAgo: number, hasVolumes = true): Promise<string> {
-  const file = join(stateFolder, name)
+  const file = join(elsewhere, name)
   await writeEncryptedFile(file)
   await recordBackup({ stateFolder }, { file, hasVolumes, time: new Date(now - hoursAgo * 3600_000).toISOString() })
   return file
@@ -111,7 +111,7 @@ it('counts no backup that cannot be opened', async () => {
 })
 
 it('advises the key that a backup was made with', async () => {
-  const [file, key] = [join(stateFolder, 'own'), join(stateFolder, 'own.key')]
+  const [file, key] = [join(elsewhere, 'own'), join(stateFolder, 'own.key')]
   await writeEncryptedFile(file, key)
   await recordBackup({ stateFolder }, { file, key, time: new Date(now).toISOString(), hasVolumes: true })
   expect(adviseRestore({ backup: await newest() }, 'volumes')).toContain(`${file} --key ${key}`)
@@ -129,4 +129,9 @@ it('says which volumes the backup lacks, and which it copied while they changed,
   await recordBackup({ stateFolder }, { ...backup, omitted: ['/data of Pod shop/db'], inconsistent: ['/srv/volumes'] })
   await recordBackup({ stateFolder }, backup)
   expect((await newest()).summary).toBe('just now, without /data of Pod shop/db, perhaps inconsistent in /srv/volumes')
+})
+
+it('says that a backup in the state folder goes with the lab', async () => {
+  await record(relative(elsewhere, join(stateFolder, 'inside')), 1)
+  expect((await newest()).summary).toBe('1 hour ago, in the state folder, which down deletes')
 })

@@ -9,9 +9,11 @@ import { readPrivateJson, writePrivateFile } from '../../../engine/pki/authority
 import type { Run } from '../../../engine/play/run.ts'
 import type { NewestBackup } from '../../../engine/report/events.ts'
 import { counted, truncateList } from '../../../engine/report/text.ts'
+import { isWithin } from '../../../engine/resources/prerequisites.ts'
 import { canDecrypt } from '../../../kube/backup/archive.ts'
 import { defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
 import { type Build, readBuildLog } from '../../../kube/registry/builds.ts'
+import type { Manifest } from '../../state/checkpoint-store/store.ts'
 
 const entry = z.object({
   file: z.string(),
@@ -26,11 +28,17 @@ const entry = z.object({
   /** Volumes that the backup lacks, and folders that changed while they were copied. */
   omitted: z.array(z.string()).optional(),
   inconsistent: z.array(z.string()).optional(),
+  /** A revert has left the line of work that this backup is of, so it may lack what the lab has again. */
+  isAbandoned: z.boolean().optional(),
 })
 type Entry = z.infer<typeof entry>
 type Lab = Pick<Run, 'stateFolder'>
 
-const historyFile = ({ stateFolder }: Lab): string => join(stateFolder, 'backups.json')
+const historyName = 'backups.json'
+
+const formatHistory = (history: readonly Entry[]): string => `${JSON.stringify(history, undefined, 2)}\n`
+
+const historyFile = ({ stateFolder }: Lab): string => join(stateFolder, historyName)
 
 /** Oldest first. */
 const parseHistory = async (lab: Lab): Promise<readonly Entry[]> =>
@@ -45,8 +53,24 @@ export async function recordBackup(lab: Lab, backup: Entry): Promise<void> {
   // A restore records its file again, perhaps under another name, and cannot tell whether its etcd was empty.
   const known = history.find(({ time }) => time === backup.time)
   const others = history.filter(({ file }) => file !== backup.file)
-  const all = [...others, { ...known, ...backup }].sort((a, b) => Date.parse(a.time) - Date.parse(b.time))
-  await writePrivateFile(historyFile(lab), `${JSON.stringify(all, undefined, 2)}\n`)
+  const all = [...others, { ...known, isAbandoned: undefined, ...backup }].sort(
+    (a, b) => Date.parse(a.time) - Date.parse(b.time),
+  )
+  await writePrivateFile(historyFile(lab), formatHistory(all))
+}
+
+/** The times of the backups from which the lab's present state descends. */
+export const listAncestorBackups = async (lab: Lab): Promise<readonly string[]> =>
+  (await readHistory(lab)).flatMap(({ time, isAbandoned }) => (isAbandoned ? [] : time))
+
+/** The history's file as a revert to this checkpoint must leave it, by its name. */
+export async function rewriteHistory(
+  lab: Lab,
+  checkpoint: Pick<Manifest, 'time' | 'backups'>,
+): Promise<Readonly<Record<string, string>>> {
+  const isAncestor = ({ time }: Entry): boolean => checkpoint.backups?.includes(time) ?? time < checkpoint.time
+  const history = (await readHistory(lab)).map(backup => ({ ...backup, isAbandoned: !isAncestor(backup) || undefined }))
+  return history.length > 0 ? { [historyName]: formatHistory(history) } : {}
 }
 
 /** Whether the backup with this timestamp was taken of an etcd that had started empty. */
@@ -123,12 +147,17 @@ export async function newestBackup(
   { hosts = [], now = Date.now() }: BackupQuery = {},
 ): Promise<NewestBackup> {
   const history = await readHistory(lab)
-  const backups = history.filter(({ file, isEmpty }) => !isEmpty && existsSync(file))
+  const existing = history.filter(({ file, isEmpty }) => !isEmpty && existsSync(file))
+  const backups = existing.filter(({ isAbandoned }) => !isAbandoned)
   const age = ({ time }: Pick<Entry, 'time'>): string => describeAge(now - Date.parse(time))
   const newest = await findNewestReadable(backups)
   if (!newest) {
     const found = backups.at(-1) ?? (await findUnrecorded(lab, history).catch(() => undefined))
-    if (!found) return noBackup
+    const abandoned = existing.at(-1)
+    if (!found)
+      return abandoned
+        ? { summary: `none of this state (a revert has left the one from ${age(abandoned)} behind)` }
+        : noBackup
     const obstacle = await whyUnreadable(found)
     if (obstacle) return { summary: `none that can be opened (one is from ${age(found)}, but ${obstacle})` }
     return { file: found.file, time: found.time, summary: `${age(found)}, contents not checked` }
@@ -147,6 +176,7 @@ export async function newestBackup(
       age({ time }),
       ...(lacking.length > 0 ? [`without ${truncateList(lacking, 3).join(', ')}`] : []),
       ...(inconsistent.length > 0 ? [`perhaps inconsistent in ${inconsistent.join(', ')}`] : []),
+      ...(isWithin(file, lab.stateFolder) ? ['in the state folder, which down deletes'] : []),
     ].join(', ')
     return { summary, time, file, ...(key && key !== defaultKeyFile() && { key }) }
   }

@@ -1,9 +1,8 @@
-import { existsSync } from 'node:fs'
 import { retiredHosts } from '../../../engine/play/hosts.ts'
 import type { Backups } from '../../../engine/play/loss-gate.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
-import { restoreMarker } from '../../state/restore-marker.ts'
+import { isBlocked } from '../../state/unfinished.ts'
 import { backup } from './backup.ts'
 import { newestBackup } from './history.ts'
 
@@ -21,6 +20,6 @@ export function backupsOf(run: Run): Backups {
   }
   return {
     newest: hosts => newestBackup(run, { hosts: hosts?.filter(isHost) }),
-    take: isRunning && !run.lab.manualCluster && !existsSync(restoreMarker(run)) ? take : undefined,
+    take: isRunning && !run.lab.manualCluster && !isBlocked(run, 'backup') ? take : undefined,
   }
 }

@@ -1,30 +1,25 @@
 // Checks that run before a restore changes anything.
 
-import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { AndamioError, usageError } from '../../../engine/errors.ts'
+import { type AndamioError, usageError } from '../../../engine/errors.ts'
 import { adviseRestore } from '../../../engine/inventory/command-for.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
-import { hasHosts } from '../../../engine/play/run-parts.ts'
-import type { HostLoss } from '../../../engine/report/events.ts'
-import { counted, truncateList } from '../../../engine/report/text.ts'
 import { sh } from '../../../engine/shell/sh.ts'
-import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
+import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { type Backup, controlPlaneSection, readBackup } from '../../../kube/backup/archive.ts'
+import { FileIndex } from '../../../kube/backup/file-index.ts'
 import { emptySectionBytes } from '../../../kube/backup/folders.ts'
 import { defaultKeyFile, readKey } from '../../../kube/backup/key.ts'
-import { listEditedSince } from '../../../kube/backup/objects.ts'
 import { findSnapshot, type StoredSnapshot } from '../../../kube/backup/stored-snapshots.ts'
 import { etcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { assertNotForeignNode } from '../../../kube/kubeadm/wipe.ts'
-import { expectPresent, readerOf } from '../../../kube/nodes/target.ts'
+import { readerOf } from '../../../kube/nodes/target.ts'
 import { desiredVersion } from '../../../kube/source.ts'
 import { readInstalled } from '../../../kube/upgrade/packages.ts'
 import { findMissingPin } from '../../../kube/upgrade/plan.ts'
 import { minorOf } from '../../../kube/versions.ts'
-import { restoreMarker } from '../../state/restore-marker.ts'
 import { keepServiceSubnet } from '../../steps/cluster/service-subnet.ts'
 import { refuseForeignEtcd } from '../../steps/cluster/survey.ts'
 import { keepVersionOfBackup } from '../../steps/sources/parts.ts'
@@ -38,7 +33,6 @@ import {
   volumeFolders,
 } from './common.ts'
 import { isEmptyBackup, newestBackup } from './history.ts'
-import { findNewerVolumes } from './restore-volumes.ts'
 
 export interface RestoreOptions {
   readonly file: string
@@ -52,6 +46,7 @@ export interface RestoreOptions {
 /** The verified backup, and the hosts that receive its volumes. */
 export interface RestorePlan {
   readonly backup: Backup
+  readonly files: FileIndex
   /** The point in time to which the cluster is restored. */
   readonly time: Date
   readonly kubernetesVersion: string
@@ -70,7 +65,9 @@ const advisePinning = (kubernetesVersion: string): string =>
 
 /** Verifies the backup, and that it fits the inventory. Throws `backup-mismatch` and the errors of `readBackup`. */
 export async function planRestore(run: Run, options: RestoreOptions): Promise<RestorePlan> {
-  const backup = await readBackup(resolve(options.file), await readKey(resolve(options.key ?? defaultKeyFile())))
+  const hasVolumes = options.volumes !== false && options.snapshot === undefined
+  const [key, files] = [await readKey(resolve(options.key ?? defaultKeyFile())), new FileIndex()]
+  const backup = await readBackup(resolve(options.file), key, hasVolumes ? files : undefined)
   const { name } = run.lab
   const refuse = (cause: string, next: string): never => {
     throw mismatchError(run, backup, cause, next)
@@ -93,13 +90,13 @@ export async function planRestore(run: Run, options: RestoreOptions): Promise<Re
       `${snapshot?.name ?? 'it'} is from Kubernetes ${kubernetesVersion}, and the lab would run ${version}`,
       advisePinning(kubernetesVersion),
     )
-  const volumes = options.volumes === false || snapshot ? [] : mapVolumesToHosts(run, backup)
+  const volumes = hasVolumes ? mapVolumesToHosts(run, backup) : []
   const isEmpty = !snapshot && (await isEmptyBackup(run, backup.time))
   if (isEmpty) {
     const advice = adviseRestore({ ...run.lab, backup: await newestBackup(run) }, 'objects')
     run.remind(`${backup.file} lacks the cluster's objects, because etcd had started empty. ${advice}`)
   }
-  return { backup, snapshot, isEmpty, kubernetesVersion, volumes, time: snapshot?.time ?? new Date(backup.time) }
+  return { backup, files, snapshot, isEmpty, kubernetesVersion, volumes, time: snapshot?.time ?? new Date(backup.time) }
 }
 
 /** Maps volumes to hosts. The NFS export follows a renamed storage host; unmapped node folders are skipped. */
@@ -162,56 +159,4 @@ export async function checkHosts(
 export async function hasAnotherCluster(run: Run, { ca }: Backup): Promise<boolean> {
   const answers = run.hostsIn(controlPlaneGroup).map(host => run.reach().readOn(host, sh`cat ${nodePaths().ca}`))
   return (await Promise.all(answers)).some(answer => answer.is === 'present' && answer.state.trim() !== ca.trim())
-}
-
-/** What the restore destroys. Empty if the lab has no hosts. */
-export async function findLosses(run: Run, plan: RestorePlan): Promise<readonly HostLoss[]> {
-  const { backup, time, volumes, snapshot, isEmpty } = plan
-  if (!hasHosts(run)) return []
-  // If the backup is from another cluster, data older than the backup is lost too.
-  const isAnotherCluster = await hasAnotherCluster(run, backup)
-  const since = isAnotherCluster ? new Date(0) : time
-  // A snapshot's timestamp already comes from its host's clock, so no lag applies.
-  const lagOf = (host: string): number => (isAnotherCluster || snapshot ? 0 : (backup.secondsBehind?.[host] ?? 0))
-  const files = volumes.map(async (volume): Promise<readonly HostLoss[]> => {
-    const { host, path } = volume
-    const loss = { host, what: `the present content of ${path}`, consent: 'yes' } as const
-    if (run.found.get(host)?.is === 'absent') return []
-    if (!isRunning(run, host)) return [{ ...loss, detail: 'which cannot be read now' }]
-    const { newerFiles, hasFiles } = await readDiskUsage(run, volume, since, lagOf(host))
-    const detail = `with ${counted(newerFiles, isAnotherCluster ? 'file' : 'newer file')}`
-    return hasFiles ? [{ ...loss, detail }] : []
-  })
-  const origin = isAnotherCluster ? 'another cluster' : 'an empty etcd'
-  const what =
-    isAnotherCluster || isEmpty ? `all objects (the backup is of ${origin})` : 'all later changes to its objects'
-  const lagOfApi = Math.max(...run.hostsIn(controlPlaneGroup).map(lagOf))
-  const objects = findObjectLosses(
-    run,
-    what,
-    new Date(isEmpty ? 0 : since.getTime() - 1000 * lagOfApi),
-    volumes.length === 0,
-  )
-  return (await Promise.all([objects, ...files])).flat()
-}
-
-async function findObjectLosses(
-  run: Run,
-  what: string,
-  since: Date,
-  keepsFiles: boolean,
-): Promise<readonly HostLoss[]> {
-  const lossOf = (detail: string): HostLoss => ({ host: cluster.name, what, detail, consent: 'yes' })
-  // An interrupted restore may have left an API server without a quorum, for which every request would wait.
-  if (existsSync(restoreMarker(run))) return [lossOf('which cannot be listed')]
-  try {
-    const { reader } = expectPresent(await run.api(cluster), 'The cluster')
-    const edited = await listEditedSince(reader, since)
-    const names = edited.length > 0 ? `: ${truncateList(edited, 20).join(', ')}` : ''
-    const ofVolumes = keepsFiles ? await findNewerVolumes(reader, since) : []
-    return [lossOf(`with ${counted(edited.length, 'new or edited object')}${names}`), ...ofVolumes]
-  } catch (error) {
-    if (!(error instanceof AndamioError)) throw error
-    return [lossOf(`which cannot be listed: ${error.message}`)]
-  }
 }

@@ -6,7 +6,6 @@ import { sh } from '../../../engine/shell/sh.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import type { PersistentVolume } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
-import { stringsAt } from '../../../kube/manifest/references.ts'
 import { locateVolume, showLocation, showVolume, volumeKind } from '../../../kube/nodes/data.ts'
 import { localFolder, sharedFolder } from '../../../systems/volumes/system.ts'
 import { isOnHost, listVolumes, tryReadOn } from '../../steps/storage/host-data.ts'
@@ -15,13 +14,14 @@ import { nfsExportOf, type Volume } from './common.ts'
 const isProvisioned = ({ metadata }: PersistentVolume): boolean =>
   metadata.annotations?.['pv.kubernetes.io/provisioned-by']?.startsWith('andamio.dev/') ?? false
 
-/** Lists volumes created after the backup as losses: a recreated claim gets a new folder. */
-export async function findNewerVolumes(reader: ClusterReader, since: Date): Promise<readonly HostLoss[]> {
+/** Lists the volumes that the backup lacks as losses: a recreated claim gets a new folder. */
+export async function findNewerVolumes(
+  reader: ClusterReader,
+  isNew: (volume: PersistentVolume) => boolean,
+): Promise<readonly HostLoss[]> {
   const volumes = await reader.list<PersistentVolume>(volumeKind)
-  const isNewer = (volume: PersistentVolume): boolean =>
-    Date.parse(stringsAt(volume, 'metadata.creationTimestamp').join()) + 1000 > since.getTime()
   return volumes
-    .filter(volume => isProvisioned(volume) && isNewer(volume))
+    .filter(volume => isProvisioned(volume) && isNew(volume))
     .map(volume => ({
       host: cluster.name,
       what: `the access to ${showVolume(volume)}`,

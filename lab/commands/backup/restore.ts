@@ -4,6 +4,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { writePrivateFile } from '../../../engine/pki/authority.ts'
+import { conclude, summarize } from '../../../engine/play/closing.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
@@ -28,11 +29,13 @@ import { etcdRestoredFact, suspendWebhooks } from '../../../kube/backup/webhooks
 import { etcdHostsOf, externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../../kube/kubeadm/config.ts'
 import { restoreMarker } from '../../state/restore-marker.ts'
+import { remindOfUnfinished } from '../../state/unfinished.ts'
 import { fillsExportFact, refuseLostExport } from '../../steps/storage/export-move.ts'
 import { addressOf, nfsExportOf, pathsOf, playTasks, showFolder, type Task } from './common.ts'
-import { findInconsistent, recordBackup } from './history.ts'
-import { checkHosts, findLosses, planRestore, type RestoreOptions, type RestorePlan } from './restore-checks.ts'
+import { describeAge, findInconsistent, recordBackup } from './history.ts'
+import { checkHosts, planRestore, type RestoreOptions, type RestorePlan } from './restore-checks.ts'
 import { chooseEncryption, type Encryption } from './restore-encryption.ts'
+import { findLosses } from './restore-losses.ts'
 import { remindOfMismatches } from './restore-volumes.ts'
 
 const titles = {
@@ -70,6 +73,7 @@ export function restore(options: RestoreOptions): RestoreSteps {
       await checkHosts(run, plan)
       encryption = await chooseEncryption(run, plan, { canWait: true })
       await confirm(run, plan)
+      remindOfUnfinished(run, 'restore')
       await restoreState(run, plan, options)
     }),
     beforeControlPlane: step([titles.stage, titles.stop, titles.etcd, titles.encryption, titles.volumes], async run => {
@@ -88,9 +92,11 @@ export function restore(options: RestoreOptions): RestoreSteps {
     }),
     afterControlPlane: step([titles.adapt], async run => {
       await adaptCluster(run, plan, initHost)
+      const origin = `${plan.snapshot ? 'snapshot' : 'backup'} taken ${describeAge(Date.now() - plan.time.getTime())}`
+      conclude(run, `the lab "${run.lab.name}" ${run.options.check ? 'would go back to' : 'is back at'} the ${origin}`)
       if (run.options.check) return run.emit({ type: 'notice', level: 'info', text: notInPlan })
       await rm(restoreMarker(run))
-      run.emit({ type: 'notice', level: 'info', closing: true, text: describeRestored(plan) })
+      summarize(run, 'data', describeRestored(plan))
       if (plan.volumes.length === 0) await remindOfMismatches(run)
     }),
   }
@@ -139,7 +145,9 @@ function restoreState(run: Run, { backup }: RestorePlan, { snapshot, volumes = t
     ...(snapshot ? ['--snapshot', snapshot] : volumes ? [] : ['--no-volumes']),
   ]
   async function perform(): Promise<void> {
-    await writePrivateFile(restoreMarker(run), commandFor(run.lab, 'restore', backup.file, ...flags))
+    // The command may be read in another folder, so it names the inventory.
+    const lab = { asked: { ...run.lab.asked, isImplied: false } }
+    await writePrivateFile(restoreMarker(run), commandFor(lab, 'restore', backup.file, ...flags))
     for (const [path, content] of backup.state) await writePrivateFile(join(run.stateFolder, path), content)
     await recordBackup(run, {
       file: backup.file,

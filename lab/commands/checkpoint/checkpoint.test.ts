@@ -1,19 +1,32 @@
-// The command on a stopped lab, whose disks are small files.
+// The command on a lab whose disks are small files, and whose hosts cannot boot.
+
+import { spawn } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
-import { beforeEach, expect, test, vi } from 'vitest'
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { lockLab } from '../../../engine/play/lab-lock.ts'
+import { identify, isAlive } from '../../../engine/process/identity.ts'
+import { stopChild } from '../../../engine/process/testing/children.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
-import { listCheckpoints } from '../../../engine/state/layout.ts'
+import { labLayout, listCheckpoints } from '../../../engine/state/layout.ts'
 import { write, writeFiles } from '../../../engine/testing/files.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { findStaleParts } from '../../../mirror/prune.ts'
+import { CheckpointStore } from '../../state/checkpoint-store/store.ts'
+import { writeEncryptedFile } from '../../testing/backups.ts'
 import { runInProcess } from '../../testing/in-process.ts'
+import { newestBackup, recordBackup } from '../backup/history.ts'
 
 suiteNeeds('linux')
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })
 vi.mock('../../../engine/state/free-space.ts', () => ({ freeBytesAt: vi.fn(async () => 1e12) }))
+vi.mock('./power.ts', async original => ({
+  ...(await original<object>()),
+  requireStartable: vi.fn(),
+  findBootBlocker: vi.fn(),
+  start: vi.fn(async () => undefined),
+}))
 
 const home = useEmptyFolder()
 const [inventory, state] = [join(home, 'lab.yaml'), join(home, 'andamio/rewind')]
@@ -38,7 +51,7 @@ const expectUntouched = () => expect([readFileSync(disk, 'utf8'), listCheckpoint
 beforeEach(async () => {
   describeLab()
   writeFiles(state, { 'hosts/a/disk.img': 'old', 'hosts/b/disk.img': 'old', [`kept/mirror/${kernel}/linux`]: '' })
-  expect(await run('checkpoint save día-1')).toMatch(/^0 .*Saved día-1 .* revert/)
+  expect(await run('checkpoint save día-1')).toMatch(/^0 (?=.*checkpoint.* revert).*saved as the checkpoint día-1/)
   write(disk, 'new')
 })
 
@@ -138,7 +151,7 @@ test('a protected lab refuses until its inventory lifts the protection', async (
     expect(await run(`checkpoint ${verb} día-1 --yes`)).toMatch(/^64 .*is protected/)
   expectUntouched()
   describeLab('protect: false # for the revert')
-  expect(await run('checkpoint revert día-1 --yes')).toMatch(/^0 (?!.*inventory has changed).*To start it/)
+  expect(await run('checkpoint revert día-1 --yes')).toMatch(/^0 (?!.*inventory has changed).*to start it/)
   expect(readFileSync(disk, 'utf8')).toBe('old')
 })
 
@@ -151,7 +164,7 @@ test('after a killed revert, readers refuse the lab, and the next command with t
   writeFiles(join(state, 'checkpoints/.revert'), { 'state/hosts/a/disk.img': 'old', 'obsolete.json': '[]' })
   renameSync(join(state, 'hosts'), join(state, 'checkpoints/.draft-1'))
   for (const line of ['status', 'up --check']) expect(await run(line)).toMatch(/^69 .*was interrupted/)
-  expect(await run('stop')).toMatch(/^0 .*Completing.*All data is kept/)
+  expect(await run('stop')).toMatch(/^0 .*Completing.*[aA]ll data is kept/)
   expect(readFileSync(disk, 'utf8')).toBe('old')
 })
 
@@ -160,4 +173,110 @@ test('mirror --prune keeps the recorded parts of a checkpoint', async () => {
     rmSync(join(state, path), { recursive: true })
   mkdirSync(join(home, 'mirror', kernel), { recursive: true })
   expect(await findStaleParts(home, [], [state])).toMatchObject([{ usedBy: 'the checkpoint día-1 of the lab rewind' }])
+})
+
+/** Gives the host `a` a process, and returns a function that tells whether it lives. */
+async function startHost(): Promise<() => Promise<boolean>> {
+  const child = spawn('cat', { detached: true })
+  onTestFinished(() => stopChild(child))
+  const identity = (await identify(child.pid as number)) ?? expect.unreachable()
+  write(labLayout(state).host('a').process, JSON.stringify(identity))
+  return () => isAlive(identity)
+}
+
+const { draftSave, draftRevert } = CheckpointStore.prototype
+
+test('no host runs while its disk is copied', async () => {
+  const isRunning = await startHost()
+  vi.spyOn(CheckpointStore.prototype, 'draftSave').mockImplementation(async function (this: CheckpointStore, ...args) {
+    await expect.poll(isRunning).toBe(false)
+    return draftSave.apply(this, args)
+  })
+  expect(await run('checkpoint save two')).toMatch(/^0 (?!.*Cut the power)/)
+  expect(CheckpointStore.prototype.draftSave).toHaveBeenCalledOnce()
+})
+
+test('a host runs until the copy for a revert is complete, but not when its disk is replaced', async () => {
+  const isRunning = await startHost()
+  vi.spyOn(CheckpointStore.prototype, 'draftRevert').mockImplementation(async function (
+    this: CheckpointStore,
+    ...args
+  ) {
+    const draft = await draftRevert.apply(this, args)
+    expect(await isRunning()).toBe(true)
+    return { commit: () => expect.poll(isRunning).toBe(false).then(draft.commit) }
+  })
+  expect(await run('checkpoint revert día-1 --yes')).toMatch(/^0 /)
+  expect([await isRunning(), readFileSync(disk, 'utf8')]).toEqual([false, 'old'])
+})
+
+async function backUp(name: string, time = new Date().toISOString()): Promise<void> {
+  const [file, key] = [join(home, name), join(home, 'backup.key')]
+  await writeEncryptedFile(file, key)
+  await recordBackup({ stateFolder: state }, { file, key, time, hasVolumes: true })
+}
+
+async function newestAfterRevert(name: string): Promise<string> {
+  expect(await run(`checkpoint revert ${name} --yes`)).toMatch(/^0 /)
+  const { file, summary } = await newestBackup({ stateFolder: state })
+  return file ?? summary
+}
+
+test('only a backup from which the reverted lab descends covers it, whatever its time', async () => {
+  await backUp('first.age', '2001-01-01T00:00:00.000Z')
+  await run('checkpoint save two')
+  expect(await newestAfterRevert('día-1')).toMatch(/^none of this state/)
+  expect(await run('down')).toContain('none of this state')
+  const time = new Date().toISOString()
+  await backUp('second.age', time)
+  expect(await newestAfterRevert('two')).toMatch(/first.age$/)
+  // A restore records its backup again.
+  await backUp('second.age', time)
+  expect((await newestBackup({ stateFolder: state })).file).toMatch(/second.age$/)
+})
+
+test('a checkpoint of 0.7.0, which names no backups, abandons the later ones', async () => {
+  const manifest = join(state, 'checkpoints/día-1/checkpoint.json')
+  write(manifest, JSON.stringify({ ...JSON.parse(readFileSync(manifest, 'utf8')), backups: undefined }))
+  await backUp('earlier.age', '2001-01-01T00:00:00.000Z')
+  await backUp('later.age')
+  expect(await newestAfterRevert('día-1')).toMatch(/earlier.age$/)
+})
+
+test("a revert and down name the user's files that they delete", async () => {
+  writeFiles(state, { 'same.txt': '', 'edited/a': '', 'file-manager.json': '{}' })
+  await run('checkpoint save two')
+  const later = ['b.age', 'checkpoints/notes', 'edited/a', 'hosts/b/notes', 'kubeconfig-ana', 'parts.json.new']
+  for (const path of later) write(join(state, path), 'text')
+  const listNamed = async (line: string) =>
+    [...(await run(line)).matchAll(/your (?:file|folder) .*?\/rewind\/([^ ,]+)/g)].map(([, path]) => path).join(' ')
+  expect(await listNamed('checkpoint revert two')).toBe('b.age edited hosts/b/notes')
+})
+
+test.each([
+  ['unfinished-restore', 'andamio restore b.age', 'unfinished restore. Complete it: andamio restore b.age'],
+  ['unfinished-run', 'andamio up\nandamio up --update', 'with --update if it was an update: andamio up'],
+  ['drill.json', '{"name":"cordon","faults":[]}', 'A drill is active'],
+  ['drill.json', '{', 'A drill is active'],
+])('%s with %j is saved and comes back, each time with a warning', async (file, text, warning) => {
+  write(join(state, file), text)
+  const warned = new RegExp(`^0 .*${warning}`)
+  expect(await run('checkpoint save two')).toMatch(warned)
+  expect(await run('checkpoint revert día-1 --yes')).not.toContain(warning)
+  expect(await run('checkpoint revert two --yes')).toMatch(warned)
+})
+
+test('a lab with a damaged parts.json is not saved, and a revert repairs it', async () => {
+  write(join(state, 'parts.json'), '{')
+  expect(await run('checkpoint save two')).toMatch(/^64 .*cannot be saved.*parts.json is damaged/)
+  expectUntouched()
+  expect(await run('checkpoint revert día-1 --yes --json')).toMatch(/^0 .*"kind":"resolved"/)
+})
+
+test('a checkpoint with a damaged parts.json is unusable, and does not stop mirror --prune', async () => {
+  const file = join(state, 'checkpoints/día-1/state/parts.json')
+  write(file, readFileSync(file, 'utf8').replace('{', '['))
+  expect(await run('checkpoint')).toMatch(/^0 .*unusable: parts.json is damaged/)
+  mkdirSync(join(home, 'mirror', kernel), { recursive: true })
+  expect(await findStaleParts(home, [], [state])).toMatchObject([{ name: kernel, usedBy: expect.any(String) }])
 })

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { parseDocument } from 'yaml'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { conclude, suggest } from '../../../engine/play/closing.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import { playResources } from '../../../engine/play/play.ts'
@@ -16,7 +17,7 @@ import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { checkpointsFolder, foldersIn, labLayout } from '../../../engine/state/layout.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
 import { pinnedVersion } from '../../../kube/source.ts'
-import { readLabParts, writeLabParts } from '../../../mirror/lab-parts.ts'
+import { findPartsDamage, readLabParts, writeLabParts } from '../../../mirror/lab-parts.ts'
 import { isHostRunning } from '../../../providers/local/host-process.ts'
 import { type CopyOptions, findSymbolicLink, measureState } from '../../state/checkpoint-store/state-copy.ts'
 import {
@@ -26,10 +27,13 @@ import {
   requireValidName,
   type SavedHost,
 } from '../../state/checkpoint-store/store.ts'
-import { checkpointLoss } from '../../state/checkpoints.ts'
+import { checkpointLoss, listLossesOfRevert } from '../../state/losses.ts'
+import { hasWarning, remindOfUnfinished } from '../../state/unfinished.ts'
 import { storeProtection } from '../../steps/hosts/protect.ts'
 import { partsOfRun } from '../../steps/sources/parts.ts'
-import { describeAge } from '../backup/history.ts'
+import { describeAge, listAncestorBackups, rewriteHistory } from '../backup/history.ts'
+import { adoptSavedDrill, suspendDrill } from '../drill/restart.ts'
+import { confirmEndedPods } from './ended-pods.ts'
 import { findBootBlocker, powerOff, requireStartable, shutDown, start } from './power.ts'
 import { listWorkingParts, requestsPart } from './working-parts.ts'
 
@@ -104,13 +108,15 @@ async function save(run: Run, store: CheckpointStore, name: string): Promise<voi
   await requireStartable(run, running)
   const blocker = findBootBlocker(run, running)
   if (blocker) throw new AndamioError(blocker)
+  await confirmEndedPods(run, listRunning(hosts))
   await recordInferredParts(run)
-  const working = await listWorkingParts(run)
+  const [working, backups] = [await listWorkingParts(run), await listAncestorBackups(run)]
+  await suspendDrill(run, listRunning(hosts))
 
   let outcome = 'No checkpoint was saved.'
   if (running.length > 0) remindIfEndedEarly(run, () => outcome)
   await shutDown(run)
-  const copy = (copying: CopyOptions) => store.draftSave(name, { hosts, working, inventory }, copying)
+  const copy = (copying: CopyOptions) => store.draftSave(name, { hosts, working, backups, inventory }, copying)
   const draft = await copyDisks(run, copy).catch(async (error: unknown) => {
     await store.removeDrafts()
     // The copy's error is the one to report; the reminder covers hosts that stay stopped.
@@ -123,13 +129,15 @@ async function save(run: Run, store: CheckpointStore, name: string): Promise<voi
     outcome = `The checkpoint ${name} is saved.`
     run.isRepeatable = false
   }).finally(() => draft && store.removeDrafts())
+  remindOfUnfinished(run, 'checkpoint')
   await start(run, running, working)
-  if (options.check) return conclude(run, `The checkpoint would take up to ${megabytes(bytes)}.`)
-  conclude(
-    run,
-    `Saved ${name} (${megabytes(store.measure(name))}). To go back to it: ${commandTo(run, 'revert', name)}`,
-  )
+  if (options.check) return conclude(run, `the checkpoint ${name} would take up to ${megabytes(bytes)}`)
+  suggest(run, commandTo(run, 'revert', name), 'to go back to it')
+  conclude(run, `the lab "${lab.name}" is saved as the checkpoint ${name}, of ${megabytes(store.measure(name))}`)
 }
+
+const listRunning = (hosts: readonly SavedHost[]): readonly string[] =>
+  hosts.flatMap(({ name, wasRunning }) => (wasRunning ? name : []))
 
 /** A revert moves the disks by renaming them. Across file systems it could be neither completed nor undone. */
 function refuseLinkedStore({ stateFolder }: Run): void {
@@ -159,6 +167,8 @@ async function describeHosts({ lab, stateFolder }: Run): Promise<SavedHost[]> {
       `the inventory no longer lists ${unlisted}, which therefore could not be started again`,
       `Put ${unlisted} back into ${lab.file} until the checkpoint is saved.`,
     )
+  const damage = findPartsDamage(stateFolder)
+  if (damage) throw impossible(`${damage.place} is damaged, and a revert would need it`, damage.next ?? '')
   const link = findSymbolicLink(stateFolder)
   if (link) throw impossible(`${link} is a symbolic link`, 'Move its target into its place.')
   const hosts = lab.hosts.filter(({ name }) => existing.includes(name))
@@ -196,12 +206,13 @@ async function revert(run: Run, store: CheckpointStore, name: string): Promise<v
   // Not refused, because `up` can start the lab in another way, and nothing else gets at the checkpoint's data.
   const blocker = findBootBlocker(run, starting, store.stateOf(name))
   if (blocker) run.warnOnce(`The revert will leave the hosts stopped, because ${blocker.cause}. ${blocker.next}`)
-  await consent(run, listLosses(run, manifest), {
+  await consent(run, [...listLosses(run, manifest), ...listLossesOfRevert(run, store.stateOf(name))], {
     reason: `The lab ${lab.name} returns to ${saved}.`,
     next: `To keep the present state too: ${commandTo(run, 'save', 'NAME')}`,
   })
 
-  const draft = await copyDisks(run, copying => store.draftRevert(name, copying))
+  const history = await rewriteHistory(run, manifest)
+  const draft = await copyDisks(run, copying => store.draftRevert(name, copying, history))
   let outcome = 'The revert was not completed.'
   remindIfEndedEarly(run, () => outcome)
   try {
@@ -214,23 +225,36 @@ async function revert(run: Run, store: CheckpointStore, name: string): Promise<v
       async () => {
         await draft?.commit()
         outcome = `All disks are back at ${saved}.`
+        partsOfRun(run).reload()
+        await adoptSavedDrill(run, listRunning(manifest.hosts))
       },
     )
   } finally {
     if (draft) await store.removeDrafts()
   }
   if (inventoryChange) run.remind(inventoryChange)
+  if (!options.check) remindOfUnfinished(run, 'checkpoint')
+  const wasStopped = listRunning(manifest.hosts).length === 0
+  const working = wasStopped ? guessWorkingParts(run, starting) : manifest.working
   // Requests follow the inventory, so they may ask for what this lab never had.
-  const expected = manifest.working.filter(part => !inventoryChange || part !== requestsPart)
-  await start(run, starting, expected)
-  if (options.check) return
-  conclude(run, `The lab is back at ${saved}.${adviseAfterRevert(run, starting, expected)}`)
+  const expected = working.filter(part => !inventoryChange || part !== requestsPart)
+  await start(run, starting, expected).catch((error: unknown) => {
+    if (!wasStopped || !(error instanceof AndamioError) || error.failure.code !== 'lab-not-ready') throw error
+    run.remind(
+      `The cluster does not work, and perhaps did not before the save: ${error.failure.cause}. ${error.failure.next}`,
+    )
+  })
+  if (options.check) return conclude(run, `the lab "${lab.name}" would go back to ${saved}`)
+  if (starting.length === 0) suggest(run, commandFor(lab, 'up'), 'to start it, repair it and apply the inventory')
+  else if (expected.length === 0) suggest(run, commandFor(lab, 'status'), 'to see whether its services have started')
+  conclude(run, `the lab "${lab.name}" is ${starting.length === 0 ? 'stopped and ' : ''}back at ${saved}`)
 }
 
-function adviseAfterRevert({ lab }: Run, started: readonly SavedHost[], awaited: readonly string[]): string {
-  if (started.length === 0)
-    return ` To start it, which also repairs it and applies the inventory: ${commandFor(lab, 'up')}`
-  return awaited.length === 0 ? ` Its services may still be starting: ${commandFor(lab, 'status')}` : ''
+/** Nobody knows what worked in a lab that was saved stopped. A cluster that `up` has finished probably did. */
+function guessWorkingParts(run: Run, hosts: readonly SavedHost[]): readonly string[] {
+  const nodes = run.hostsIn('cluster').filter(node => hosts.some(({ name }) => name === node))
+  if (nodes.length === 0 || run.lab.manualCluster || hasWarning(run, 'checkpoint')) return []
+  return [...nodes.map(name => `Node ${name}`), requestsPart]
 }
 
 /** Those that ran at the save. A checkpoint of a stopped lab does not stop one that runs now. */
@@ -275,6 +299,7 @@ async function remove(run: Run, store: CheckpointStore, name: string): Promise<v
   await consent(run, [checkpointLoss(name)])
   const change = { attribute: 'size', before: size, after: null }
   await playChange(run, 'Delete the checkpoint', name, change, () => store.delete(name))
+  conclude(run, `the checkpoint ${name}, of ${size}, ${run.options.check ? 'would be' : 'is'} deleted`)
 }
 
 /** As in a restore, `protect: false` in the inventory lifts the protection at once. */
@@ -331,5 +356,3 @@ const commandTo = ({ lab }: Run, ...args: readonly string[]): string => commandF
 
 const print = (run: Run, text: string, data?: Notice['data']): void =>
   run.emit({ type: 'notice', level: 'info', shown: true, text, ...(data && { data }) })
-
-const conclude = (run: Run, text: string): void => run.emit({ type: 'notice', level: 'info', closing: true, text })

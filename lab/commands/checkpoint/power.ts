@@ -3,8 +3,9 @@ import { rm } from 'node:fs/promises'
 import { AndamioError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { loadExistingCa } from '../../../engine/pki/authority.ts'
+import { reportBlocker } from '../../../engine/play/closing.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
-import { describeBlocker, sharedTarget, stopHosts } from '../../../engine/play/hosts.ts'
+import { sharedTarget, stopHosts } from '../../../engine/play/hosts.ts'
 import { playList } from '../../../engine/play/play-roles.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { withPlay } from '../../../engine/play/step.ts'
@@ -16,7 +17,7 @@ import { task } from '../../../engine/resource/task.ts'
 import { fetchAdminConf } from '../../../kube/api/cluster.ts'
 import { KubectlSettings } from '../../../kube/kubectl-settings.ts'
 import { findPart, restoreKeptParts } from '../../../mirror/lab-links.ts'
-import { readLabParts, selectParts } from '../../../mirror/lab-parts.ts'
+import { readLabParts } from '../../../mirror/lab-parts.ts'
 import { startMirror } from '../../../mirror/serve.ts'
 import { findChoice, findHypervisorBlocker } from '../../../providers/local/hypervisor.ts'
 import { hostResolver } from '../../../providers/local/resolver.ts'
@@ -28,7 +29,8 @@ import { providerFor } from '../../inventory/providers.ts'
 import type { SavedHost } from '../../state/checkpoint-store/store.ts'
 import { updateKubeconfig } from '../../steps/access/kubeconfig.ts'
 import { noSupply } from '../../steps/sources/supply.ts'
-import { awaitWorkingParts } from './working-parts.ts'
+import { resumeDrill } from '../drill/restart.ts'
+import { awaitPodsOn, awaitWorkingParts } from './working-parts.ts'
 
 type Plans = ProviderPlan['hosts']
 
@@ -61,7 +63,7 @@ export async function requireStartable(run: Run, hosts: readonly SavedHost[]): P
   if (!run.options.check) await provider.preflight()
   const [blocker] = (await provider.findBlockers?.()) ?? []
   if (blocker && !run.options.check) throw new AndamioError(blocker)
-  if (blocker) run.remind(describeBlocker(blocker))
+  if (blocker) reportBlocker(run, blocker)
 }
 
 /** Why these hosts could not boot from a state folder: the lab's own, or a checkpoint's. */
@@ -96,7 +98,6 @@ export async function start(run: Run, hosts: readonly SavedHost[], working: read
   const blocker = findBootBlocker(run, hosts)
   if (blocker) throw new AndamioError(blocker)
   const parts = readLabParts(stateFolder)
-  selectParts(stateFolder, parts ?? {})
   await restoreKeptParts(cacheFolder(), stateFolder)
   const plan = (await providerOf(run, hosts)).create()
   await play(run, startTitle, [new Map([[sharedTarget, plan.shared]]), onlyProcesses(plan.hosts)])
@@ -111,8 +112,9 @@ export async function start(run: Run, hosts: readonly SavedHost[], working: read
     if (adminConf?.is === 'present') await updateKubeconfig().perform(run)
     stopIfFailed(run)
     await awaitWorkingParts(run, working)
+    await resumeDrill(run, faulty => awaitPodsOn(run, faulty))
   } finally {
-    // Last, because `forward` ends at once if it cannot list the Services.
+    // Last, so that the ports of the Services are open when the command ends.
     if (!run.signal.aborted) await resumeForward().perform(run)
   }
 }

@@ -144,3 +144,24 @@ export async function awaitWorkingParts(run: Run, working: readonly string[]): P
     next: `Find the cause: ${commandFor(run.lab, 'status')}`,
   })
 }
+
+const podsLimitSeconds = 90
+
+/**
+ * Precedes a drill's fault: a stopped kubelet leaves its pods running, and a starting pod turns IP forwarding on again.
+ * Gives up quietly, because the student may have broken more. Its output must not name the nodes.
+ */
+export async function awaitPodsOn(run: Run, nodes: readonly string[]): Promise<void> {
+  async function haveStarted(): Promise<boolean> {
+    const problems = await readProblems(run)
+    const pods = await (await readerOf(run)).list<Pod>({ apiVersion: 'v1', kind: 'Pod' })
+    const own = pods.filter(({ spec }) => nodes.includes(spec.nodeName ?? '')).map(pod => showRef(refOf(pod)))
+    return [...nodes.map(name => `Node ${name}`), ...own].every(part => !problems.get(part))
+  }
+  await withPlay(run, 'Resume the drill', [cluster.name], () => {
+    run.reach().waiting(cluster.name, 'pods to start', podsLimitSeconds)
+    return pollUntil({ limitSeconds: podsLimitSeconds, everySeconds: 3, signal: run.signal }, async () =>
+      (await haveStarted().catch(() => false)) ? undefined : notYet(),
+    )
+  })
+}

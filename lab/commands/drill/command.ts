@@ -2,6 +2,7 @@ import { randomInt } from 'node:crypto'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { CheckFailed } from '../../../engine/play/checks.ts'
+import { conclude, suggest } from '../../../engine/play/closing.ts'
 import { promptForLabName } from '../../../engine/play/confirm.ts'
 import { playResources } from '../../../engine/play/play.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -25,6 +26,7 @@ import {
 import { findPodData } from '../../steps/storage/pod-data.ts'
 import { type Drill, drills } from './catalog.ts'
 import { requireHealthyLab, startDrill, undoDrill, waitForHealthyLab } from './lifecycle.ts'
+import { resumeDrill } from './restart.ts'
 
 const actions: Readonly<Record<string, (run: Run) => Promise<void> | void>> = {
   list,
@@ -98,9 +100,13 @@ async function start(run: Run, named: Drill | undefined): Promise<void> {
   )
   const changes = named ? faults.map(changeOf) : [{ attribute: 'fault', before: null, after: 'hidden' }]
   await playTask(run, 'Inject the fault', named?.name ?? 'random', changes, () => startDrill(run, chosen, faults))
-  if (run.options.check) return
+  const subject = named ? `the drill ${named.name}` : 'a drill'
+  if (run.options.check) return conclude(run, `${subject} would break the lab "${run.lab.name}"`)
   print(run, `\n${chosen.symptom}`, { symptom: chosen.symptom })
-  print(run, `For a hint: ${commandFor(run.lab, 'drill', 'hint')}\n${endDrillHint(run)}`)
+  suggest(run, commandFor(run.lab, 'drill', 'hint'), 'for a hint')
+  suggest(run, commandFor(run.lab, 'drill', 'judge'), 'after your repair')
+  suggest(run, commandFor(run.lab, 'drill', 'undo'), 'to give up')
+  conclude(run, `${subject} has broken the lab "${run.lab.name}", for you to repair`)
 }
 
 /** Runs `work` as a resource, so that it is reported, and skipped in check mode. */
@@ -159,6 +165,10 @@ async function checkRepair(run: Run): Promise<void> {
       cause,
       next: `For a hint: ${commandFor(run.lab, 'drill', 'hint')}\n${endDrillHint(run)}`,
     })
+  if (record.suspended?.some(({ host }) => run.found.get(host)?.is === 'running')) {
+    await resumeDrill(run)
+    throw notRepaired('An interrupted save or revert has removed the fault, so drill judge injects it again.')
+  }
   if (await isAnyFaultActive(run, faults)) throw notRepaired('The fault is still there, or a part of it.')
   try {
     await untilRecovered(run, faults, repairTimeoutSeconds)
@@ -176,6 +186,7 @@ async function checkRepair(run: Run): Promise<void> {
   }
   const text = `Repaired, after ${duration(seconds)} and ${counted(hintsShown, 'hint')}. ${reveal(record)}`
   print(run, text, { drill: name, repaired: true, seconds, hints: hintsShown })
+  conclude(run, `you have solved the drill ${name}`)
 }
 
 function reveal({ name, faults }: DrillRecord): string {
@@ -190,6 +201,7 @@ async function undoActiveDrill(run: Run): Promise<void> {
     .map(changeOf)
     .map(({ attribute, before, after }) => ({ attribute, before: after, after: before }))
   await playTask(run, 'Undo the fault', record.name, changes, () => undoDrill(run, record))
+  conclude(run, `the drill ${record.name} ${run.options.check ? 'would be' : 'is'} undone`)
   if (!run.options.check)
     print(run, `\nThe lab is healthy again. ${reveal(record)}`, { drill: record.name, undone: true })
 }

@@ -6,16 +6,15 @@ import type { Run } from '../../../engine/play/run.ts'
 import { stopIfFailed } from '../../../engine/play/stop.ts'
 import { until } from '../../../kube/checks/cluster-reader.ts'
 import { type Fault, faultTargetOf, injectFaults, undoFaults, untilRecovered } from '../../../kube/faults/faults.ts'
-import { type DrillRecord, refuseDuringDrill, removeDrillRecord, writeDrillRecord } from '../../state/drill-record.ts'
-import { refuseDuringRestore } from '../../state/restore-marker.ts'
+import { type DrillRecord, removeDrillRecord, writeDrillRecord } from '../../state/drill-record.ts'
+import { throwIfBlocked } from '../../state/unfinished.ts'
 import type { Cause } from '../status/causes.ts'
 import { type LabState, listHealthProblems, type ObservedCluster, readState } from '../status/state.ts'
 import type { Drill } from './catalog.ts'
 
 /** Returns the lab's objects. Throws `lab-not-ready`: a second fault could break quorum or confuse `drill judge`. */
 export async function requireHealthyLab(run: Run): Promise<ObservedCluster> {
-  refuseDuringDrill(run, 'One drill runs at a time.')
-  refuseDuringRestore(run)
+  throwIfBlocked(run, 'drill')
   const [state] = await Promise.all([readState(run), connectHosts(run)])
   stopIfFailed(run)
   const { unavailable, unready } = listHealthProblems(run, state)

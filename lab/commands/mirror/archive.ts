@@ -15,7 +15,7 @@ import { writeFileAtomically } from '../../../engine/state/atomic.ts'
 import { buildsFor, withBuiltImage } from '../../../kube/images/build.ts'
 import type { ImageContext } from '../../../kube/images/context.ts'
 import type { ImageCache } from '../../../kube/images/image-cache.ts'
-import { currentVersions, softwareFact } from '../../../kube/lab-versions.ts'
+import { currentVersions } from '../../../kube/lab-versions.ts'
 import { desiredVersion } from '../../../kube/source.ts'
 import { writeArchive } from '../../../mirror/archive/export.ts'
 import { importArchive } from '../../../mirror/archive/import.ts'
@@ -26,10 +26,10 @@ import { importedFile } from '../../../mirror/earlier-parts.ts'
 import { gatewayCrds } from '../../../mirror/gateway-api.ts'
 import { crictlProgram } from '../../../mirror/go-modules.ts'
 import { stepsForVersion } from '../../../mirror/kubernetes-versions.ts'
-import { selectParts } from '../../../mirror/lab-parts.ts'
 import { everyStep } from '../../../mirror/steps.ts'
 import { allImages } from '../../../roles/images/role.ts'
 import { findPlatform } from '../../inventory/platform.ts'
+import { chooseBuild, downloadAddOnsToExport } from '../../steps/sources/add-ons.ts'
 import { listKernelsToExport } from '../../steps/sources/hypervisor.ts'
 import {
   buildEnvironmentOf,
@@ -38,11 +38,13 @@ import {
   planMirror,
   provisionerImage,
 } from '../../steps/sources/mirror.ts'
+import { partsOfRun } from '../../steps/sources/parts.ts'
 
 /** Builds everything that the inventory's lab would build on this machine, and writes it to one file. */
 export const exportMirror = (file: string): Step =>
   archiveStep('Export the mirror', async (run, options) => {
     await refuseUnwritable(file, /^mirror\.json/)
+    await downloadAddOnsToExport(run, options)
     const versions = { ...currentVersions, kubernetes: desiredVersion(run.view(sharedTarget)) }
     const tools = run.lab.source === 'mirror' ? [crictlProgram] : []
     const wanted = new Set([
@@ -54,7 +56,7 @@ export const exportMirror = (file: string): Step =>
     ])
     const steps = stepsForVersion(versions.kubernetes, [...wanted])
     // An archive has the current parts, whichever the exporter's own lab has.
-    selectParts(run.stateFolder, {})
+    partsOfRun(run).use(undefined)
     await buildMirror(options, steps)
     const images = listImages(run, provisionerImage())
     const addImages = async (cache: ImageCache) => {
@@ -84,7 +86,7 @@ export const importMirror = (file: string): Step =>
     const added = await importArchive(file, { steps: everyStep, images }, options)
     writeFileAtomically(importedFile(options.cacheFolder), JSON.stringify(added.manifest))
     const plan = await planMirror(run)
-    run.setFact(softwareFact, plan.record)
+    partsOfRun(run).use(plan.record)
     const missing = [
       ...plan.missing.map(({ name }) => name),
       ...listImages(run).flatMap(image => (images.has(image) ? [] : `image ${image.name}`)),
@@ -99,7 +101,9 @@ export const importMirror = (file: string): Step =>
 
 /** The lab's images, and their base images. */
 function listImages(run: Run, ...extraImages: readonly ImageContext[]): readonly ImageContext[] {
-  const all = [...allImages(run.view(sharedTarget)), ...extraImages].flatMap(buildsFor)
+  const all = [...allImages(run.view(sharedTarget)), ...extraImages]
+    .map(image => chooseBuild(run, image))
+    .flatMap(buildsFor)
   return [...new Map(all.map(image => [`${image.name}:${image.tag}`, image])).values()]
 }
 

@@ -1,33 +1,16 @@
-// Which files of a state folder belong to the hosts' disks, and how they are copied.
-import { existsSync, lstatSync, statSync } from 'node:fs'
+// Copies the files of a state folder that belong to the hosts' disks.
+import { lstatSync, statSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { lastLines } from '../../../engine/connection/failures.ts'
 import { AndamioError } from '../../../engine/errors.ts'
 import { runProgram } from '../../../engine/process/run.ts'
 import { foldersIn, listContents } from '../../../engine/state/layout.ts'
-
-/** Entries that a revert leaves as they are. All others go back with the disks, also those that later releases add. */
-const timeless = [
-  // The user's decisions, and other copies of the data.
-  /^(protected|default|checkpoints|backups\.json.*)$/,
-  // Records of processes on this machine.
-  /^(uplink|mirror|forward)$/,
-  // The way in. kubectl's settings may hold the only copy of a user's key.
-  /^(kubectl|kubeconfig.*)$/,
-  // Another lab of this name, in a folder that old releases shared.
-  /^(ec2\.json|vagrant)$/,
-]
-
-/** Written again at each start of a host, or left by an interrupted one. */
-const transient = /^hosts\/[^/]+\/(process\.json.*|seed\.tar.*|disk\.img\.new.*|console\.previous\.log)$/
-
-/** Hard links to the mirror's parts. These never change, so a copy links them too. */
-const linkedEntry = 'kept'
+import { revertActionOf } from '../entries.ts'
 
 /** The entries of a state folder that a revert replaces. */
 export const listRevertedEntries = (stateFolder: string): readonly string[] =>
-  listContents(stateFolder).filter(entry => !timeless.some(pattern => pattern.test(entry)))
+  listContents(stateFolder).filter(entry => revertActionOf(entry) !== 'keeps')
 
 /** The files that are copied, relative to the state folder. */
 export function listCopiedFiles(stateFolder: string): readonly string[] {
@@ -36,9 +19,9 @@ export function listCopiedFiles(stateFolder: string): readonly string[] {
       ? foldersIn(join(stateFolder, path)).flatMap(name => walk(join(path, name)))
       : [path]
   return listRevertedEntries(stateFolder)
-    .filter(entry => entry !== linkedEntry)
+    .filter(entry => revertActionOf(entry) !== 'links')
     .flatMap(walk)
-    .filter(path => !transient.test(path))
+    .filter(path => revertActionOf(path) !== 'drops')
 }
 
 /** A copy of such a link would still point to the data that the lab goes on changing. */
@@ -79,7 +62,8 @@ export async function copyState(from: string, to: string, { signal, onProgress }
   const results = await Promise.allSettled(batches.map(copy))
   clearInterval(timer)
   for (const result of results) if (result.status === 'rejected') throw result.reason
-  if (existsSync(join(from, linkedEntry))) await run('cp', '--archive', '--link', linkedEntry, to)
+  for (const entry of listContents(from))
+    if (revertActionOf(entry) === 'links') await run('cp', '--archive', '--link', entry, to)
   await run('sync', ...folders)
 }
 

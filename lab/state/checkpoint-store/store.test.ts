@@ -17,7 +17,7 @@ vi.mock('node:fs/promises', async original => {
 
 const filesWith = (content: string, ...paths: readonly string[]) =>
   Object.fromEntries(paths.map(path => [path, content]))
-const common = ['hosts/a/disk.img', 'hosts/a/hypervisor.json', 'hosts/b/disk.img', 'pki/ca.key', 'parts.json']
+const common = ['hosts/a/disk.img', 'hosts/a/hypervisor.json', 'hosts/b/disk.img', 'pki/ca.key', 'builds.json']
 const monday = filesWith('monday', ...common, 'hosts/removed/disk.img', 'drill.json')
 const tuesday = filesWith('tuesday', ...common, 'hosts/added/disk.img', 'unfinished-restore')
 
@@ -103,7 +103,7 @@ test('a killed save is no checkpoint, and its draft is removed', async () => {
 test('a copy that runs out of space leaves nothing', async () => {
   const { folder, store } = await createLab()
   const programs = writeFolder()
-  writeProgram(programs, 'cp', 'exec cat parts.json >/dev/full')
+  writeProgram(programs, 'cp', 'exec cat builds.json >/dev/full')
   vi.stubEnv('PATH', `${programs}:${process.env.PATH}`)
   await expect(save(store, 'tuesday')).rejects.toMatchObject({ failure: { code: 'disk-full' } })
   await expect(revert(store, 'monday')).rejects.toMatchObject({ failure: { code: 'disk-full' } })

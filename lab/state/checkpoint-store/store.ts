@@ -9,6 +9,7 @@ import { withThousands } from '../../../engine/report/text.ts'
 import { readJson, writeFileAtomically } from '../../../engine/state/atomic.ts'
 import { checkpointsFolder, foldersIn, listCheckpoints, stateOfCheckpoint } from '../../../engine/state/layout.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
+import { findPartsDamage } from '../../../mirror/lab-parts.ts'
 import { type CopyOptions, copyState, listCopiedFiles, listRevertedEntries, measureState } from './state-copy.ts'
 
 const formatVersion = 1
@@ -26,6 +27,8 @@ const manifestSchema = z.object({
   ),
   /** The parts of the cluster that worked, and for which a revert waits. */
   working: z.array(z.string()).readonly(),
+  /** The times of the backups from which this state descends. Release 0.7.0 did not record them. */
+  backups: z.array(z.string()).readonly().optional(),
   /** The length of each file of the state, by its path. */
   files: z.record(z.string(), z.number()),
 })
@@ -86,23 +89,15 @@ export class CheckpointStore {
     return measureState(this.stateOf(name))
   }
 
-  /** Throws `checkpoint-unknown`, or `checkpoint-unusable` unless it has all of its files in their full length. */
+  /** Throws `checkpoint-unknown`, or `checkpoint-unusable` unless a revert could use it. */
   read(name: string): Manifest {
-    const folder = this.#folderOf(name)
-    const manifest = readManifest(name, folder)
-    for (const [path, bytes] of Object.entries(manifest.files)) {
-      const size = statSync(join(stateOfCheckpoint(folder), path), { throwIfNoEntry: false })?.size
-      if (size === undefined) throw unusable(name, folder, `${path} is missing`)
-      if (size !== bytes)
-        throw unusable(name, folder, `${path} has ${withThousands(size)} bytes instead of ${withThousands(bytes)}`)
-    }
-    return manifest
+    return verify(name, this.#folderOf(name))
   }
 
   /** The hosts must be stopped. */
   async draftSave(
     name: string,
-    { inventory, ...lab }: Pick<Manifest, 'hosts' | 'working'> & { readonly inventory: string },
+    { inventory, ...lab }: Pick<Manifest, 'hosts' | 'working' | 'backups'> & { readonly inventory: string },
     options: CopyOptions = {},
   ): Promise<Draft> {
     requireValidName(name)
@@ -113,15 +108,22 @@ export class CheckpointStore {
     const manifest: Manifest = { version: formatVersion, time, ...lab, files }
     writeFileAtomically(inventoryFile(draft), inventory)
     writeFileAtomically(manifestFile(draft), `${JSON.stringify(manifest, undefined, 2)}\n`)
+    verify(name, draft)
     return { commit: () => renameDurably(draft, join(this.#root, name)) }
   }
 
-  /** The hosts may run until the commit. */
-  async draftRevert(name: string, options: CopyOptions = {}): Promise<Draft> {
+  /** The hosts may run until the commit. `records` are further files of the state folder, which change with the disks. */
+  async draftRevert(
+    name: string,
+    options: CopyOptions = {},
+    records: Readonly<Record<string, string>> = {},
+  ): Promise<Draft> {
     this.read(name)
     const draft = await this.#copyToDraft(this.stateOf(name), options)
     return {
       commit: async () => {
+        for (const [file, text] of Object.entries(records))
+          writeFileAtomically(join(stateOfCheckpoint(draft), file), text)
         const incoming = foldersIn(stateOfCheckpoint(draft))
         const obsolete = listRevertedEntries(this.#stateFolder).filter(entry => !incoming.includes(entry))
         writeFileAtomically(obsoleteFile(draft), JSON.stringify(obsolete))
@@ -189,6 +191,19 @@ export class CheckpointStore {
           : 'It has none at all. If you meant another lab, give its --inventory.',
     })
   }
+}
+
+/** A checkpoint needs all of its files in their full length, and the record of the parts from which its hosts boot. */
+function verify(name: string, folder: string): Manifest {
+  const manifest = readManifest(name, folder)
+  for (const [path, bytes] of Object.entries(manifest.files)) {
+    const size = statSync(join(stateOfCheckpoint(folder), path), { throwIfNoEntry: false })?.size
+    if (size === undefined) throw unusable(name, folder, `${path} is missing`)
+    if (size !== bytes)
+      throw unusable(name, folder, `${path} has ${withThousands(size)} bytes instead of ${withThousands(bytes)}`)
+  }
+  if (findPartsDamage(stateOfCheckpoint(folder))) throw unusable(name, folder, 'parts.json is damaged')
+  return manifest
 }
 
 function readManifest(name: string, folder: string): Manifest {

@@ -16,9 +16,10 @@ import { nodeTools } from '../../../roles/node-tools/role.ts'
 import { serviceNetwork } from '../../../roles/service-network/role.ts'
 import { resumeForward } from '../../daemons/background-forward.ts'
 import type { OwnRoles } from '../../inventory/own-roles.ts'
-import { needNoRestore } from '../../state/restore-marker.ts'
+import { updateTerminals } from '../access/terminals.ts'
 import { storeProtection } from '../hosts/protect.ts'
 import { confirmRetirement } from '../hosts/retire.ts'
+import { needNoRestore } from '../hosts/state-folder.ts'
 import { installTools } from '../hosts/tools.ts'
 import { mirror } from '../sources/mirror.ts'
 import { supply } from '../sources/supply.ts'
@@ -47,6 +48,7 @@ export const prepareForKubeadm = (ownRoles: OwnRoles): readonly Step[] => [
   installTools(),
   removeUnlistedHosts(),
   resumeForward(),
+  updateTerminals(),
 ]
 
 const askToRemoveHosts = (): Step =>

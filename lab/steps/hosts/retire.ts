@@ -9,6 +9,7 @@ import { ApiUnreachable } from '../../../kube/api/errors.ts'
 import { surveyOf } from '../../../kube/control-plane/survey.ts'
 import { findDrainLosses, listUndeclaredNodes, nodesPruned } from '../../../kube/kubeadm/node-lifecycle.ts'
 import { leavingNodesFact } from '../../../roles/nfs-server/role.ts'
+import { listUserFileLosses } from '../../state/losses.ts'
 import { refuseLostControlPlane } from '../cluster/survey.ts'
 import { refuseEmptyExport, refuseLostExport, writeExportMarkers } from '../storage/export-move.ts'
 import { findDiskLosses } from '../storage/host-data.ts'
@@ -124,7 +125,7 @@ export async function confirmRetirement(run: Run, leaving: readonly string[]): P
   const memberships = nodes.map(
     (host): HostLoss => ({ host, what: 'its Node', detail: 'with the access to its volumes', consent: 'yes' }),
   )
-  await run.consent([...disks, ...memberships, ...pods], {
+  await run.consent([...disks, ...memberships, ...pods, ...listUserFileLosses(run, hosts)], {
     reason: `The inventory no longer lists ${leaving.join(', ')}.`,
     next: 'To keep them, list them again, or use an inventory that lists them (--inventory FILE).',
   })

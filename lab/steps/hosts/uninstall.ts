@@ -1,12 +1,15 @@
 import { usageError } from '../../../engine/errors.ts'
+import { conclude } from '../../../engine/play/closing.ts'
 import { promptForLabName } from '../../../engine/play/confirm.ts'
 import { inOrder, play } from '../../../engine/play/play.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
+import { formatNameRanges } from '../../../engine/report/text.ts'
 import { etcdGroup, hasExternalEtcd } from '../../../kube/control-plane/etcd.ts'
 import { assertNotForeignNode } from '../../../kube/kubeadm/wipe.ts'
 import { nodeAbsent, softwareAbsent } from '../../../roles/uninstall/role.ts'
+import { listUserFileLosses } from '../../state/losses.ts'
 import { refuseForeignEtcd } from '../cluster/survey.ts'
 import { findEtcdLosses, tryReadOn } from '../storage/host-data.ts'
 
@@ -40,6 +43,11 @@ export function uninstall(): Step {
       else if (!run.options.check) await promptForLabName(run, reason, 'nothing was removed')
       if (hasExternalEtcd(run.reach())) await play('Remove etcd', { on: etcdGroup, roles: [nodeAbsent] }).perform(run)
       await remove.perform(run)
+      const hosts = formatNameRanges(run.hostsIn('all'))
+      conclude(
+        run,
+        `Kubernetes ${run.options.check ? 'would be' : 'is'} removed from ${hosts}; exported data and volumes stay`,
+      )
     },
   })
 }
@@ -54,5 +62,6 @@ async function findLosses(run: Run): Promise<readonly HostLoss[]> {
   return [
     ...installed.map((host): HostLoss => ({ host, what: 'its containers, images and cluster keys', consent: 'yes' })),
     ...(await findEtcdLosses(run, installed)),
+    ...(run.isPartial ? [] : listUserFileLosses(run)),
   ]
 }

@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { AndamioError } from '../../../engine/errors.ts'
+import { resolveWarning, warnAtEnd } from '../../../engine/play/closing.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -11,34 +12,80 @@ import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { surveyFact } from '../../../kube/control-plane/survey.ts'
 import { ImageCache } from '../../../kube/images/image-cache.ts'
-import { currentVersions, imageId, softwareFact, softwareOf } from '../../../kube/lab-versions.ts'
+import { currentVersions, imageId, type LabSoftware, softwareFact, softwareOf } from '../../../kube/lab-versions.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { pinnedVersion } from '../../../kube/source.ts'
 import { kubernetesMinors, minorOf, mirroredPatches } from '../../../kube/versions.ts'
 import { inferParts, unrecordedSets, unrecordedTraefik } from '../../../mirror/earlier-parts.ts'
-import { type LabParts, readLabParts, selectParts, thisRelease, writeLabParts } from '../../../mirror/lab-parts.ts'
+import { followChoice, type LabParts, readLabParts, thisRelease, writeLabParts } from '../../../mirror/lab-parts.ts'
 import { kernelSteps } from '../../../mirror/steps.ts'
 import { imagesForLab } from '../../../roles/images/role.ts'
 import { registry } from '../../../roles/registry/role.ts'
 
-interface RunParts {
-  /** What the lab had before this run; undefined for a new lab. */
-  readonly stored: LabParts | undefined
-  /** What this run gives it. */
+type PartsInUse = LabSoftware & Partial<Pick<LabParts, 'parts'>>
+
+const damageWarning = 'parts'
+
+/** Holds a run's choice of parts. Roles, the provider and the mirror's servers all see `inUse`, and only `use` sets it. */
+class PartsChoice {
+  /** What this run gives the lab, and records once it has succeeded. */
   chosen?: LabParts
   isUpdate?: boolean
   /** The user has agreed to the update, so the lab may have changed. */
   hasUpdateBegun?: boolean
   /** The version of Kubernetes in the backup from which a new lab is restored. */
   restoredVersion?: string
+  readonly #run: Run
+  #record: { readonly stored?: LabParts | undefined; readonly isDamaged?: true } | undefined
+  #inUse: PartsInUse | undefined
+
+  constructor(run: Run) {
+    this.#run = run
+  }
+
+  /** What the lab had before this run; undefined for a new lab. */
+  get stored(): LabParts | undefined {
+    this.#record ??= { stored: readStored(this.#run) }
+    return this.#record.stored
+  }
+
+  /** Undefined stands for the parts of this release. */
+  get inUse(): PartsInUse | undefined {
+    return this.#inUse
+  }
+
+  use(parts: PartsInUse | undefined): void {
+    this.#inUse = parts
+    this.#run.setFact(softwareFact, parts)
+    followChoice(this.#run.stateFolder, this)
+  }
+
+  /** A damaged record stops only a run that builds the lab: `backup`, `stop` and `down` must still work. */
+  load(): void {
+    try {
+      this.use(this.stored)
+    } catch (error) {
+      if (!(error instanceof AndamioError) || this.#run.options.traits?.buildsLab) throw error
+      warnAtEnd(this.#run, damageWarning, `${error.message}: ${error.failure.place}. ${error.failure.next}`)
+      this.#record = { isDamaged: true }
+      this.use(undefined)
+    }
+  }
+
+  /** After a revert, which has replaced the record. */
+  reload(): void {
+    if (this.#record?.isDamaged) resolveWarning(this.#run, damageWarning, 'The revert has replaced parts.json.')
+    this.#record = { stored: readLabParts(this.#run.stateFolder) }
+    this.load()
+  }
 }
 
-const byRun = new WeakMap<Run, RunParts>()
+const choices = new WeakMap<Run, PartsChoice>()
 
-export function partsOfRun(run: Run): RunParts {
-  const parts = byRun.get(run) ?? { stored: readStored(run) }
-  byRun.set(run, parts)
-  return parts
+export function partsOfRun(run: Run): PartsChoice {
+  const choice = choices.get(run) ?? new PartsChoice(run)
+  choices.set(run, choice)
+  return choice
 }
 
 function readStored(run: Run): LabParts | undefined {
@@ -66,35 +113,18 @@ function inferRecord({ lab, stateFolder }: Run): LabParts | undefined {
   }
 }
 
-function publish(run: Run, parts: LabParts | undefined): void {
-  run.setFact(softwareFact, parts)
-  selectParts(run.stateFolder, parts ?? {})
-}
-
 /** Lets the provider, the mirror's servers and the roles use these parts for the rest of the run. */
 export function useParts(run: Run, parts: LabParts): void {
   partsOfRun(run).chosen = parts
-  publish(run, parts)
+  partsOfRun(run).use(parts)
 }
 
 /** Surrounds the steps of every playbook. */
 export const withLabParts = (steps: readonly Step[]): readonly Step[] => [
-  defineStep({ title: "Read the lab's versions", anyLab: true, perform: async run => loadParts(run) }),
+  defineStep({ title: "Read the lab's versions", anyLab: true, perform: async run => partsOfRun(run).load() }),
   ...steps,
   defineStep({ title: "Record the lab's versions", anyLab: true, perform: recordSuccess }),
 ]
-
-/** A damaged record stops only a run that builds the lab: `backup`, `stop` and `down` must still work. */
-function loadParts(run: Run): void {
-  try {
-    publish(run, partsOfRun(run).stored)
-  } catch (error) {
-    if (!(error instanceof AndamioError) || run.options.traits?.buildsLab) throw error
-    run.remind(`${error.message}: ${error.failure.place}. ${error.failure.next}`)
-    byRun.set(run, { stored: undefined })
-    publish(run, undefined)
-  }
-}
 
 /**
  * Records the run's parts. For an update or an upgrade, it records the earlier ones, to which a failure returns. A
@@ -149,7 +179,7 @@ export function keepVersionOfBackup(run: Run, kubernetes: string): void {
   const parts = partsOfRun(run)
   if (parts.stored || !isOffered(run, kubernetes)) return
   parts.restoredVersion = kubernetes
-  run.setFact(softwareFact, { ...softwareOf(run.view(sharedTarget)), versions: { ...currentVersions, kubernetes } })
+  parts.use({ ...softwareOf(run.view(sharedTarget)), versions: { ...currentVersions, kubernetes } })
 }
 
 export const imageCacheOf = (source: LabParts['source']): ImageCache =>

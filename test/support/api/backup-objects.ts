@@ -8,7 +8,9 @@ import { present } from '../../../engine/resource/resource.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import type { AnyObject, Node, ObjectRef } from '../../../kube/api/objects.ts'
 import { nodeReadiness, restoredNodeMessage } from '../../../kube/api/readiness.ts'
+import { describeDifferences } from '../../../kube/backup/differences.ts'
 import { moveNfsVolumes } from '../../../kube/backup/nfs-volumes.ts'
+import { compareObjects, indexObjects } from '../../../kube/backup/object-index.ts'
 import { listEditedSince, listVolumesOutside, markNodesRestored } from '../../../kube/backup/objects.ts'
 import { encryptionKeyNames, findSnapshot } from '../../../kube/backup/stored-snapshots.ts'
 import { encryptionFlag } from '../../../kube/kubeadm/config.ts'
@@ -103,6 +105,21 @@ export function backupObjects(): void {
       '/data of Pod default/notes',
       '/var/lib/mysql of Deployment default/db',
     ])
+  })
+
+  step('an index shows what a user has added or changed, and neither a status nor an undone edit', async () => {
+    const configMap = (name: string, day: string) => object(inDefault('v1', 'ConfigMap', name), { data: { day } })
+    for (const name of ['edited', 'undone']) await api.apply(configMap(name, 'monday'))
+    const index = await indexObjects(api)
+    const compare = async () => describeDifferences(await compareObjects(api, index), 'object')
+    await api.patch(inDefault('v1', 'Pod', 'notes'), { status: { message: 'waiting' } }, 'status')
+    expect(await compare()).toBe('')
+    for (const name of ['added', 'edited', 'undone']) await api.apply(configMap(name, 'friday'))
+    await api.apply(configMap('undone', 'monday'))
+    await api.patch(inDefault('apps/v1', 'Deployment', 'db'), { metadata: { labels: { tier: 'data' } } })
+    expect(await compare()).toBe(
+      '1 object that the backup lacks (ConfigMap default/added) and 2 changed objects (ConfigMap default/edited, Deployment default/db)',
+    )
   })
 
   step("a copy of etcd's folder shows its cluster, version and keys", async () => {
