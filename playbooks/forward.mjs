@@ -3,7 +3,7 @@
 import { command } from './lib/playbook.mjs'
 
 await command('forward', {
-  details: 'Listens on 127.0.0.1 until Ctrl-C, for clients and browsers. Needs only SSH.',
+  details: 'Listens on 127.0.0.1 and ::1 until Ctrl-C, for clients and browsers. Needs only SSH.',
   uses: ['inventory', 'json', 'verbose'],
   rest: { name: 'port', help: '[LOCAL:][HOST:|NAMESPACE/SERVICE:]PORT; below 1024, LOCAL defaults to PORT + 8000' },
   extraOptions: [

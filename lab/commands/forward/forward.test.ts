@@ -9,12 +9,15 @@ import { loopback, Ports } from '../../../engine/play/ports.ts'
 import { inventoryView } from '../../../engine/play/role.ts'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import { partialRun } from '../../../engine/play/testing/partial-run.ts'
-import type { Found } from '../../../engine/provider/provider.ts'
+import type { Found, Provider } from '../../../engine/provider/provider.ts'
 import { present, unknown } from '../../../engine/resource/resource.ts'
 import { needs } from '../../../engine/testing/needs.ts'
 import { hasIngress, type Listening, listenForBrowsers } from '../../daemons/background-forward.ts'
+import { providerFor } from '../../inventory/providers.ts'
 import { forward, needAnyHost } from './forward.ts'
+import { LabWatch } from './lab-watch.ts'
 
+vi.mock('../../inventory/providers.ts')
 vi.mock('../../daemons/background-forward.ts', async original => ({ ...(await original()), hasIngress: vi.fn() }))
 
 const runningAt = (address: string): Found => ({ is: 'running', address, endpoint: sshEndpoint({ address }) })
@@ -38,7 +41,6 @@ async function openLab() {
     lab,
     emit,
     stateFolder: '/nonexistent',
-    provider: {},
     signal: interrupt.signal,
     view: (host: string) => inventoryView(lab, host),
     async find() {
@@ -176,6 +178,23 @@ test('a provider that cannot tell changes nothing, and a host at a new address g
   hosts.cp = runningAt('127.0.0.2')
   await awaitPoll()
   expect(run.disconnect).toHaveBeenCalledOnce()
+})
+
+test('a provider that is slow to ask is asked only after a failure, and not again at once', async () => {
+  const run = partialRun({
+    lab: { ...labOf(['cp']), provider: 'vagrant' },
+    found: new Map([['cp', runningAt(loopback)]]),
+  })
+  const find: Provider['find'] = vi.fn(async () => new Map([['cp', stopped]]))
+  vi.mocked(providerFor).mockResolvedValue({ find } as Provider)
+  const watch = new LabWatch(run)
+  await watch.refreshHosts()
+  expect(find).not.toHaveBeenCalled()
+  watch.suspectHosts()
+  await watch.refreshHosts()
+  await watch.refreshHosts()
+  expect(find).toHaveBeenCalledOnce()
+  expect(watch.missingHosts).toEqual(['cp'])
 })
 
 const hasIpv6 = Object.values(networkInterfaces()).some(all => all?.some(({ address }) => address === '::1'))

@@ -1,9 +1,11 @@
 // What `forward` knows of a lab whose hosts and API come and go. If a question gets no answer, the last one holds.
 import { setTimeout as sleep } from 'node:timers/promises'
+import { cacheFolder } from '../../../engine/play/folders.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { apiPort, cluster, pickControlPlane } from '../../../kube/api/cluster.ts'
 import type { Service } from '../../../kube/api/objects.ts'
 import { isRunning, listServices } from '../../inventory/client-ports.ts'
+import { providerFor } from '../../inventory/providers.ts'
 import { needsForward } from '../../steps/access/kubeconfig.ts'
 
 /** The local provider reads a few files. The others start a program or call a cloud, so they are asked sparingly. */
@@ -65,13 +67,20 @@ export class LabWatch {
     if (run.lab.provider !== 'local' && !(isInDoubt && performance.now() - this.#foundAt > providerPauseMs)) return
     this.#hasFailed = false
     const before = run.found
-    run.provider.refresh?.()
     // SSH still works after a cloud's credentials have expired.
-    await run.find().catch(() => undefined)
+    await this.#findHosts().catch(() => undefined)
     run.found = new Map([...before, ...[...run.found].filter(([, { is }]) => is !== 'unknown')])
     this.#foundAt = performance.now()
     // An open session would reconnect to the old address.
     if (this.#recordAddresses().hasMoved) await run.disconnect()
+  }
+
+  async #findHosts(): Promise<void> {
+    const run = this.#run
+    const { lab, stateFolder, signal } = run
+    if (lab.provider === 'local') return run.find()
+    // The run's own provider would answer from its cache.
+    run.found = await (await providerFor({ lab, stateFolder, signal, cacheFolder: cacheFolder(), emit() {} })).find()
   }
 
   #recordAddresses(): { readonly hasMoved: boolean } {

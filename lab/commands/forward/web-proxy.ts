@@ -69,7 +69,8 @@ async function probeScheme(ingress: Ingress, host: string): Promise<Scheme> {
   const socket = await open(ingress, 'http')
   try {
     const sent = request({ method: 'OPTIONS', path: probePath, headers: { host }, createConnection: () => socket })
-    return redirectsToHttps((await waitForResponse(sent.end())).resume(), host, probePath) ? 'https' : 'http'
+    const { headers } = (await waitForResponse(sent.end())).resume()
+    return headers.location?.startsWith(`https://${host}`) ? 'https' : 'http'
   } finally {
     socket.destroy()
   }
