@@ -314,6 +314,10 @@ export function statusOf({ state }: Pick<Machine, 'state'>): Status['is'] {
   return transitional.includes(state) ? 'transitioning' : 'unclear'
 }
 
+/** Since Linux 6.12, KVM takes the CPU's virtualization as soon as its module is loaded. */
+const adviseOnKvm = (module: string): string =>
+  `KVM keeps VirtualBox from starting. Stop its virtual machines, if any, unload it until the next boot with \`sudo modprobe -r ${module}\`, and run again. Or use KVM: --inventory local.`
+
 /**
  * Patterns match `Vagrant::Errors::CLASS: message`, where Vagrant gives the class, because messages change between
  * versions.
@@ -323,7 +327,7 @@ export const vagrant: Tool = {
   extraSearchPaths: ['/usr/local/bin', '/opt/vagrant/bin', '/opt/homebrew/bin'],
   minimum: { version: '2.2', for: 'support for current plugins and boxes' },
   installAdvice:
-    'Install a current one (on Debian: apt-get install vagrant; else from vagrantup.com), and VirtualBox or libvirt; or ' +
+    'Install a current one from vagrantup.com, and VirtualBox (or on Debian, for libvirt: apt-get install vagrant vagrant-libvirt libvirt-daemon-system); or ' +
     'use another provider (--inventory local, multipass, static).',
   timeoutAdvice:
     'Check whether another vagrant or the hypervisor hangs (`VBoxManage list runningvms`, `virsh list`), then run again.',
@@ -369,6 +373,8 @@ export const vagrant: Tool = {
       when: /not within the\s+allowed ranges|NetworkCollision|NetworkAddressInvalid|host-only network/i,
       next: 'Give the hosts a network that VirtualBox allows, of 192.168.56.0/21: vagrant: { network: 192.168.57.0/24 }; or allow more in /etc/vbox/networks.conf.',
     },
+    { when: /VERR_VMX_IN_VMX_ROOT_MODE/, next: adviseOnKvm('kvm_intel') },
+    { when: /VERR_SVM_IN_USE/, next: adviseOnKvm('kvm_amd') },
     {
       when: /VT-x|VERR_VMX|VERR_SVM|AMD-V|KVM|Kernel ?Module/i,
       next: 'This machine cannot run virtual machines as it is: enable virtualisation in its firmware, let only one hypervisor use it; or use --inventory local, which needs none.',

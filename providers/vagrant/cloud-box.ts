@@ -29,7 +29,7 @@ const qemuImg: Tool = {
     "It makes the box from Debian's cloud image: `sudo apt-get install qemu-utils`, or `brew install qemu` on macOS.",
 }
 
-const vboxManage: Tool = {
+export const vboxManage: Tool = {
   ...common,
   name: 'VBoxManage',
   minimum: { version: '6.1', for: 'a current Debian' },
@@ -63,8 +63,11 @@ export async function findCloudBoxBlocker(
       cause: 'andamio makes one only for libvirt and VirtualBox on x86-64',
       next: `Get a box of Debian 12 or Ubuntu 24.04 for ${hypervisor}. ${boxAdvice}`,
     }
-  return (await findProgram(qemuImg.name, qemuImg.extraSearchPaths)) ? undefined : toolMissing(qemuImg)
+  return findMissingQemuImg()
 }
+
+export const findMissingQemuImg = async (): Promise<Failure | undefined> =>
+  (await findProgram(qemuImg.name, qemuImg.extraSearchPaths)) ? undefined : toolMissing(qemuImg)
 
 export interface CloudBoxSpec {
   readonly imageUrl: string

@@ -22,7 +22,7 @@ import {
 import { resolveInventoryPath } from '../static/static.ts'
 import { type Box, boxOf, cloudBox, defaultBox, installedVersion, isInstalled } from './box.ts'
 import { VagrantClient, vagrant } from './client.ts'
-import { cloudBoxResource, findCloudBoxBlocker } from './cloud-box.ts'
+import { cloudBoxResource, findCloudBoxBlocker, findMissingQemuImg } from './cloud-box.ts'
 import { cloudImageUrl } from './cloud-image.ts'
 import { findMachines, isMachineCreated } from './find.ts'
 import { pinnedHostKeys } from './host-key.ts'
@@ -39,6 +39,7 @@ import {
   vagrantfile,
   vagrantNetwork,
 } from './project.ts'
+import { adviseForVirtualBox, readVirtualBoxSeries } from './virtualbox.ts'
 
 /** Replaced in tests. */
 export interface VagrantOptions {
@@ -103,13 +104,27 @@ export function vagrantProvider(context: ProviderContext, { call, polling }: Vag
       network: () => (isGenerated ? readRecord(layout.network)?.subnet : settings.network),
     })
 
+  /** A run ends with its first blocker, so that one names every program that is to be installed. */
+  async function completeBlocker(failure: Failure): Promise<Failure> {
+    if (!['tool-missing', 'tool-too-old', 'hypervisor-missing'].includes(failure.code)) return failure
+    const { hypervisor = process.env.VAGRANT_DEFAULT_PROVIDER ?? 'virtualbox' } = settings
+    const series = hypervisor === 'virtualbox' && (await readVirtualBoxSeries(call))
+    const blocker = series
+      ? adviseForVirtualBox(failure, series, await client.version().catch(() => undefined))
+      : failure
+    const makesBox = needsCloudBox() && process.arch === 'x64' && !isInstalled(cloudBox, hypervisor)
+    const other = makesBox && (await findMissingQemuImg())
+    return other ? { ...blocker, next: `${blocker.next}\nAlso, ${other.message}. ${other.next}` } : blocker
+  }
+
   return {
     name: 'vagrant',
     ...(isGenerated ? {} : { hostsStay: true }),
     ...preflightChecks(stateFolder, async () => {
       const machines = isGenerated ? [] : hosts.map(({ name, machine }) => ({ host: name, machine }))
-      const blockers = await findBlockers(client, machines, hypervisor)
-      if (blockers.length > 0 || !needsCloudBox() || isInstalled(cloudBox, await hypervisor())) return blockers
+      const [first] = await findBlockers(client, machines, hypervisor)
+      if (first) return [await completeBlocker(first)]
+      if (!needsCloudBox() || isInstalled(cloudBox, await hypervisor())) return []
       const blocker = await findCloudBoxBlocker(await hypervisor())
       return blocker ? [blocker] : []
     }),
