@@ -36,3 +36,11 @@ jobs:
           sudo env "PATH=$PATH" node playbooks/lib/cli.mjs smoke --inventory local --yes --out smoke.md
       - if: always()
         run: cat smoke.md >>"$GITHUB_STEP_SUMMARY"
+      - if: failure()
+        run: sudo find . -maxdepth 1 -name 'andamio-*-diagnose.tar.gz' -exec chown "$USER" {} +
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: diagnose-${{ matrix.inventory }}-${{ matrix.runner }}
+          path: andamio-*-diagnose.tar.gz
+          retention-days: 7

@@ -2,10 +2,11 @@
 import assert from 'node:assert'
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeEach, expect, test } from 'vitest'
+import { parse } from 'yaml'
 import { sh } from '../../engine/shell/sh.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { readTree, TestMachine } from '../../lab/testing/machine.ts'
@@ -88,7 +89,9 @@ test('without consent, it names the price and creates nothing', async () => {
 test('after a failure in the middle, the instance is removed', async () => {
   let calls = 0
   expect(await smoke(['--yes'], () => calls++ === 0)).toMatchObject({ exit: 70, files: ['lab.yaml', 'report.md'] })
-  expect(readReport()).toMatch(/ec2: failed.*\| up \| failed \| 70 .*\| stop \| not run .*\| down \| passed /s)
+  expect(readReport()).toMatch(
+    /ec2: failed.*\| up \| failed \| 70 .*\| stop \| not run .*\| diagnose .*\| down \| passed /s,
+  )
   expect(proxy.calls).toContain('TerminateInstances')
   await expectUntouched()
 })
@@ -124,5 +127,28 @@ test('if down fails too, it says so last, with a command that works', async () =
   expect([exit, stderr.slice(-400)]).toEqual([70, expect.stringContaining(copy)])
   expect(readReport()).toContain('The lab was not removed')
   expect((await runPlaybook('down', ['--inventory', copy, '--yes'])).exit).toBe(0)
+  await expectUntouched()
+})
+
+test("after a cancelled job has killed it, the workflow's next step removes the lab", async () => {
+  const child = spawn(process.execPath, [...args, '--yes'], { cwd: folder, env: readEnv(), stdio: 'ignore' })
+  watchCalls(() => {
+    if (child.killed) return false
+    const stages = execFileSync('ps', ['-o', 'pid=', '--ppid', String(child.pid)], { encoding: 'utf8' })
+    child.kill('SIGKILL')
+    for (const pid of stages.trim().split(/\s+/)) process.kill(Number(pid), 'SIGKILL')
+    return false
+  })
+  await once(child, 'exit')
+  await expect(expectUntouched()).rejects.toThrow()
+
+  const { jobs } = parse(readFileSync(join(project, '.github/workflows/smoke-ec2.yml'), 'utf8'))
+  const step = jobs.smoke.steps.find(({ name }: { name?: string }) => name === 'Remove what is left')
+  symlinkSync(join(project, 'playbooks'), join(folder, 'playbooks'))
+  const [exit] = await once(
+    spawn('bash', ['-ec', step.run], { cwd: folder, env: readEnv(), stdio: 'inherit', timeout: 300_000 }),
+    'exit',
+  )
+  expect([step.if, exit]).toEqual(['always()', 0])
   await expectUntouched()
 })

@@ -1,6 +1,7 @@
 // The report of a smoke test, in Markdown, to be shared.
 import { readFileSync } from 'node:fs'
 import { homedir, release } from 'node:os'
+import { basename } from 'node:path'
 import { duration, oneLine } from '../../../engine/report/text.ts'
 import type { ScratchInventory } from './scratch-inventory.ts'
 import { listChanged, type StageResult } from './stages.ts'
@@ -18,6 +19,7 @@ export function formatReport({ lab, provider }: ScratchInventory, results: reado
     ...results.map(formatRow),
     '',
     ...(problems.length > 0 ? [...problems, ''] : []),
+    ...describeArchive(results),
     describeRemoval(results),
     '',
   ].join('\n')
@@ -32,6 +34,12 @@ function summarize(results: readonly StageResult[]): string {
 function formatRow({ name, verdict, run }: StageResult): string {
   const end = run?.events.find(event => event.type === 'run.end')
   return `| ${[name, verdict, run?.exit, end && duration(end.seconds), run && listChanged(run).length].join(' | ')} |`
+}
+
+function describeArchive(results: readonly StageResult[]): readonly string[] {
+  const events = results.find(({ name }) => name === 'diagnose')?.run?.events ?? []
+  const path = events.flatMap(event => (event.type === 'notice' && event.path) || []).at(-1)
+  return path ? [`The hosts' logs are in ${basename(path)}. Review it before sharing.`] : []
 }
 
 function describeRemoval(results: readonly StageResult[]): string {

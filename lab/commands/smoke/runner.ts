@@ -36,11 +36,23 @@ export class PlaybookRunner implements Runner {
       if (event) events.push(event)
       else process.stderr.write(`${line}\n`)
     })
+    let hasTimedOut = false
+    const timer =
+      stage.limitSeconds &&
+      setTimeout(() => {
+        hasTimedOut = true
+        killGroup(child)
+      }, stage.limitSeconds * 1000)
     const [exit] = await once(child, 'close').catch(() => [])
+    clearTimeout(timer)
     this.#current = undefined
     // After the terminal has closed, a playbook exits with 70 for its lost output, though its work is done.
     const reported = events.find(event => event.type === 'run.end')?.exit
-    return { exit: reported ?? exit ?? (this.isInterrupted ? exitCode.interrupted : exitCode.failed), events }
+    return {
+      exit: reported ?? exit ?? (this.isInterrupted ? exitCode.interrupted : exitCode.failed),
+      events,
+      hasTimedOut,
+    }
   }
 
   close(): void {
@@ -50,7 +62,16 @@ export class PlaybookRunner implements Runner {
   readonly #interrupt = (): void => {
     this.isInterrupted = true
     if (this.#current?.stage.playbook === 'down') process.stderr.write('The hosts are being removed: please wait.\n')
+    else if (this.#current?.stage.limitSeconds) killGroup(this.#current.child)
     else this.#current?.child.kill('SIGINT')
+  }
+}
+
+function killGroup({ pid }: ChildProcess): void {
+  try {
+    if (pid) process.kill(-pid, 'SIGKILL')
+  } catch {
+    // It has just ended.
   }
 }
 

@@ -1,10 +1,13 @@
+import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { parse } from 'yaml'
+import { reportBlocker } from '../../../engine/play/closing.ts'
 import type { Event } from '../../../engine/report/events.ts'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { formatReport } from './report.ts'
+import { PlaybookRunner } from './runner.ts'
 import { writeScratchInventory } from './scratch-inventory.ts'
 import { type PlaybookRun, runStages, type Stage } from './stages.ts'
 
@@ -29,17 +32,50 @@ test.each([
   ['all is well', {}, all, /ec2: passed.*was removed/s],
   ['the plan fails', { plan: exits(70) }, 'plan', /ec2: failed.*Nothing was created/s],
   ['there is no cluster', { plan: exits(2) }, all.replace('verify, ', ''), /ec2: passed.*verify \| no cluster/s],
-  ['verify fails', { verify: exits(70) }, 'plan, ask, up, verify, down', /ec2: failed.*stop \| not run/s],
+  ['verify fails', { verify: exits(70) }, 'plan, ask, up, verify, diagnose, down', /ec2: failed.*stop \| not run/s],
+  [
+    'up fails',
+    {
+      up: exits(70),
+      diagnose: exits(0, { type: 'notice', at: '', level: 'info', text: '', path: '/home/ana/logs.tar.gz' }),
+    },
+    'plan, ask, up, diagnose, down',
+    /logs are in logs\.tar\.gz.*was removed/s,
+  ],
+  [
+    'diagnose hangs',
+    { up: exits(70), diagnose: { ...exits(70), hasTimedOut: true } },
+    'plan, ask, up, diagnose, down',
+    /diagnose: timed out after 180 s\n\nThe lab was removed/,
+  ],
   ['up is interrupted', { up: exits(130) }, 'plan, ask, up, down', /ec2: interrupted.*was removed/s],
   ['down fails', { down: exits(70) }, all, /ec2: failed.*was not removed/s],
   [
     'the second run changes something',
     { 'second up': exits(0, resource('changed')) },
-    'plan, ask, up, verify, second up, down',
+    'plan, ask, up, verify, second up, diagnose, down',
     /ec2: failed.*changed again: cp kubeadm-init cp/s,
   ],
 ])('the stages and the report if %s', async (_, answers, ran, report) => {
   expect(await smoke(answers)).toEqual({ ran, report: expect.stringMatching(report) })
+})
+
+test('a blocked plan ends the test before its question', async () => {
+  const emit = vi.fn()
+  reportBlocker({ emit }, { code: 'tool-missing', message: 'vagrant is not installed', next: 'Install it.' })
+  expect(await smoke({ plan: exits(3, ...emit.mock.calls.flat()) })).toEqual({
+    ran: 'plan',
+    report: expect.stringMatching(/ec2: failed.*vagrant is not installed\. Install it\..*Nothing was created/s),
+  })
+})
+
+test('a stage that hangs is killed at its limit', async () => {
+  const inventory = join(writeFolder(), 'never-written.yaml')
+  execFileSync('mkfifo', [inventory])
+  const runner = new PlaybookRunner(inventory)
+  onTestFinished(() => runner.close())
+  const run = await runner.run({ name: 'diagnose', playbook: 'diagnose', flags: [], limitSeconds: 0.05 })
+  expect(run).toMatchObject({ exit: 70, hasTimedOut: true })
 })
 
 test('the report has no account, identity, address or output of commands', async () => {

@@ -1,19 +1,22 @@
 // The stages of a smoke test, and what counts as passing.
 import { exitCode } from '../../../engine/errors.ts'
-import type { Event } from '../../../engine/report/events.ts'
+import type { Event, Failure } from '../../../engine/report/events.ts'
 
 export interface Stage {
   readonly name: string
-  readonly playbook: 'up' | 'verify' | 'stop' | 'down'
+  readonly playbook: 'up' | 'verify' | 'stop' | 'diagnose' | 'down'
   readonly flags: readonly string[]
   /** Default: only 0. */
   readonly exits?: readonly number[]
   readonly changesNothing?: true
+  /** For a stage that only reads: it is killed after this time, or at an interrupt. */
+  readonly limitSeconds?: number
 }
 
 export interface PlaybookRun {
   readonly exit: number
   readonly events: readonly Event[]
+  readonly hasTimedOut?: boolean
 }
 
 export interface Runner {
@@ -41,9 +44,10 @@ const life: readonly Stage[] = [
   { name: 'stop', playbook: 'stop', flags: ['--yes'] },
   { name: 'up after stop', playbook: 'up', flags: ['--yes'] },
 ]
+const diagnose: Stage = { name: 'diagnose', playbook: 'diagnose', flags: [], limitSeconds: 180 }
 const down: Stage = { name: 'down', playbook: 'down', flags: ['--yes'] }
 
-/** Stops at the first failure. Once `confirm` has returned, `down` runs whatever happens. */
+/** Stops at the first failure, and saves the hosts' logs. Once `confirm` has returned, `down` runs whatever happens. */
 export async function runStages(
   runner: Runner,
   confirm: (price: string | undefined) => Promise<void>,
@@ -61,6 +65,8 @@ export async function runStages(
       else if (stage.playbook === 'verify' && !hasCluster) results.push(skip(stage, 'no cluster'))
       else results.push(judge(stage, await runner.run(stage)))
     }
+    const hasFailed = results.some(({ verdict }) => verdict === 'failed')
+    if (hasFailed && !runner.isInterrupted) results.push(judge(diagnose, await runner.run(diagnose)))
   } finally {
     results.push(judge(down, await runner.run(down)))
   }
@@ -79,17 +85,29 @@ export const listChanged = ({ events }: PlaybookRun): readonly string[] =>
     event.type === 'resource.end' && event.outcome === 'changed' ? `${event.host} ${event.kind} ${event.id}` : [],
   )
 
-function judge({ name, exits = [exitCode.done], changesNothing }: Stage, run: PlaybookRun): StageResult {
+function judge({ name, exits = [exitCode.done], changesNothing, limitSeconds }: Stage, run: PlaybookRun): StageResult {
   if (run.exit === exitCode.interrupted) return { name, run, verdict: 'interrupted', problems: [] }
-  const changes = changesNothing ? listChanged(run).map(resource => `changed again: ${resource}`) : []
-  if (exits.includes(run.exit) && changes.length === 0) return { name, run, verdict: 'passed', problems: [] }
-  return { name, run, verdict: 'failed', problems: [...new Set(run.events.flatMap(describeProblem)), ...changes] }
+  const findings = [
+    ...run.events.flatMap(describeBlocker),
+    ...(changesNothing ? listChanged(run).map(resource => `changed again: ${resource}`) : []),
+    ...(run.hasTimedOut ? [`timed out after ${limitSeconds} s`] : []),
+  ]
+  if (exits.includes(run.exit) && findings.length === 0) return { name, run, verdict: 'passed', problems: [] }
+  return { name, run, verdict: 'failed', problems: [...new Set([...run.events.flatMap(describeProblem), ...findings])] }
+}
+
+/** A plan that `up` could not start has the exit status of any other. */
+function describeBlocker(event: Event): readonly string[] {
+  if (event.type !== 'notice' || event.entry?.kind !== 'blocker' || !event.entry.failure) return []
+  const { failure } = event.entry
+  return [[formatFailure(failure), failure.next].filter(Boolean).join('. ')]
 }
 
 /** Leaves out the output of commands, which may have secrets that the run does not know. */
 function describeProblem(event: Event): readonly string[] {
   if (event.type === 'check.end' && !event.passed) return [`${event.id} ${event.title}: ${event.saw}`]
-  if (!('failure' in event && event.failure)) return []
-  const { code, place, message, cause } = event.failure
-  return [[code, place, message, cause].filter(Boolean).join(': ')]
+  return 'failure' in event && event.failure ? [formatFailure(event.failure)] : []
 }
+
+const formatFailure = ({ code, place, message, cause }: Failure): string =>
+  [code, place, message, cause].filter(Boolean).join(': ')
