@@ -122,7 +122,10 @@ export class LocalMachines implements Machines {
     this.#inTurn(host, async () => {
       // A terminated host has released its address.
       await this.#share()
-      await writeFile(dataFile(this.#spec.folder, host), userData)
+      await writeFile(
+        dataFile(this.#spec.folder, host),
+        process.env.TAKE_DPKG_LOCK ? withLockTaker(userData) : userData,
+      )
       await this.#boot(instance, host)
     })
   }
@@ -236,6 +239,20 @@ export class LocalMachines implements Machines {
   async #converge(host: string, list: readonly AnyResource[] = []): Promise<void> {
     await convergePlan({ shared: [], hosts: new Map([[host, list]]) }, 'shared-first')
   }
+}
+
+const lockTaker = `import fcntl, random, time
+while True:
+    with open("/var/lib/dpkg/lock-frontend", "a") as lock:
+        fcntl.lockf(lock, fcntl.LOCK_EX)
+        time.sleep(random.uniform(0, 5))
+    time.sleep(random.uniform(0, 10))`
+
+/** Until its next boot, the host takes dpkg's lock at random moments, as unattended upgrades do. */
+function withLockTaker(userData: string): string {
+  const { runcmd = [], ...config } = JSON.parse(userData.slice(userData.indexOf('{')))
+  const start = ['systemd-run', '--no-block', '--unit=lock-taker', 'python3', '-c', lockTaker]
+  return `#cloud-config\n${JSON.stringify({ ...config, runcmd: [...runcmd, start] })}\n`
 }
 
 const dataFile = (folder: string, host: string): string => join(folder, `user-data-${host}`)
