@@ -1,5 +1,5 @@
 import { access, readFile } from 'node:fs/promises'
-import { waitForSsh } from '../../engine/connection/ssh-banner.ts'
+import { sendsSshBanner, waitForSsh } from '../../engine/connection/ssh-banner.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { loopback } from '../../engine/play/ports.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
@@ -26,6 +26,7 @@ import {
 import { adviceWithoutQemu, recordedHypervisor, recordHypervisor } from './hypervisor.ts'
 import { hostLinks, labNames } from './names.ts'
 import { findNetworkContext, type NetworkContext } from './namespaces.ts'
+import { readKvmError } from './qemu.ts'
 import { loginUser, makeSeed } from './seed.ts'
 import { findPublished } from './uplink.ts'
 
@@ -57,7 +58,9 @@ export function localHost(spec: HostSpec): Resource<HostState, undefined> {
   return {
     kind: 'local-host',
     id: spec.host,
-    probe: onOperator(() => readState(lab, spec.host)),
+    probe: onOperator(async () =>
+      (await findFreeze(spec.host, lab)) ? present({ running: false }) : readState(lab, spec.host),
+    ),
     diff(current) {
       if (current.is === 'absent' || !current.state.running)
         return [{ attribute: 'running', before: false, after: true }]
@@ -80,7 +83,10 @@ async function boot(spec: HostSpec, lab: LabLayout): Promise<void> {
   const address = network?.addresses[spec.host]
   const netContext = await findNetworkContext(lab)
   if (!network || !address || !netContext) throw new Error(`${spec.host} must not start before its network exists`)
-  // Clean up after an interrupted start.
+  const freeze = await findFreeze(spec.host, lab)
+  if (freeze)
+    spec.emit({ type: 'notice', level: 'warning', closing: true, text: `${spec.host} had to be restarted: ${freeze}` })
+  // Clean up after that, or after an interrupted start.
   await killHost(spec.lab, spec.host, layout, undefined, netContext)
   writeFileAtomically(
     layout.seed,
@@ -225,6 +231,8 @@ async function waitForBoot(spec: HostSpec, labAddress: string, lab: LabLayout): 
   const throwIfHostFailed = async () => {
     // The host writes its own record within milliseconds. Until then its state is unknown.
     if (seconds() > 2 && !(await isHostRunning(layout))) throw await bootFailure(spec, layout, 'its process has ended')
+    const freeze = await findFreeze(host, lab)
+    if (freeze) throw await bootFailure(spec, layout, freeze)
   }
   if (await waitForSsh({ address, port, limitSeconds: bootLimitSeconds, throwIfHostFailed, signal })) return
   throw await bootFailure(spec, layout, `no answer from ${address}:${port} within ${bootLimitSeconds} s`)
@@ -246,6 +254,17 @@ async function bootFailure({ host, recreate }: HostSpec, layout: HostLayout, cau
   })
 }
 
+/** Describes a host whose process lives, but which is silent after an error of KVM. Only a restart helps it. */
+async function findFreeze(host: string, lab: LabLayout): Promise<string | undefined> {
+  const layout = lab.host(host)
+  const error = await readKvmError(layout.console)
+  if (!error || recordedHypervisor(layout) !== 'qemu' || !(await isHostRunning(layout))) return undefined
+  const address = readRecord(lab.network)?.addresses[host]
+  const ssh = address && (await findSshPort(address, lab).catch(() => undefined))
+  if (!ssh || (await sendsSshBanner(ssh.address, ssh.port, 3000))) return undefined
+  return `QEMU has paused it after "${error}". If that happens again, close VirtualBox and VMware, or set local.hypervisor to uml and run stop and up`
+}
+
 /** Where this machine reaches a host's sshd. Throws if a rootless lab has no uplink. */
 async function findSshPort(address: string, lab: LabLayout) {
   if (!(await exists(lab.uplink))) return { address, port: sshPort }
@@ -260,12 +279,13 @@ export async function findHost(name: string, lab: LabLayout): Promise<Found> {
   const layout = lab.host(name)
   try {
     const address = readRecord(lab.network)?.addresses[name]
-    if (address && (await isHostRunning(layout))) {
+    const freeze = await findFreeze(name, lab)
+    if (address && !freeze && (await isHostRunning(layout))) {
       const { published, ...ssh } = await findSshPort(address, lab)
       const login = labEndpoint(name, layout, address, { user: loginUser, identityFiles: [lab.loginKey] })
       return { is: 'running', address, endpoint: { ...login, ...ssh }, ...(published && { published }) }
     }
-    const why = await describeExit(layout)
+    const why = freeze ?? (await describeExit(layout))
     return {
       is: (await exists(layout.disk)) ? 'stopped' : 'absent',
       ...(address ? { address } : {}),

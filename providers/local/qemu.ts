@@ -1,8 +1,9 @@
 // Hosts on QEMU: virtual machines that boot Debian's kernel.
-import { existsSync } from 'node:fs'
-import { mkdtemp, readFile, rm } from 'node:fs/promises'
+import { createReadStream, existsSync } from 'node:fs'
+import { mkdtemp, readFile, rm, stat } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { isRoot } from '../../engine/process/identity.ts'
 import { runProgram, withSbin } from '../../engine/process/run.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
@@ -22,6 +23,8 @@ const hasKvm = (): boolean => process.env.ANDAMIO_ACCELERATOR !== 'none' && exis
 
 /** QEMU's package, if it is missing and this machine could use it. */
 export const listQemuPackages = (): readonly string[] => (hasKvm() && !existsSync(qemuProgram) ? [qemuPackage] : [])
+
+const stopOtherHypervisors = 'stop the virtual machines of VirtualBox or VMware'
 
 /** Why hosts cannot run on QEMU. */
 export interface Obstacle {
@@ -76,6 +79,8 @@ const addTap = (host: string) => raw(sh`tuntap add ${hostLinks(host).nic} mode t
 function qemuArguments({ lab, host, memory, cpus, bootArguments = [] }: Machine): string[] {
   const kernelArguments = [
     ...['console=ttyS0', 'quiet', 'net.ifnames=0'],
+    // Debian's default, `always`, inflates the small heaps of a node's many Go programs.
+    'transparent_hugepage=madvise',
     // User Mode Linux has these built in, and the record of a first boot is the same for both.
     'modules_load=overlay,br_netfilter',
     // Emulation translates a library again for each new address, and can be too slow for the kernel's test of the timer.
@@ -99,6 +104,19 @@ function qemuArguments({ lab, host, memory, cpus, bootArguments = [] }: Machine)
     // Ends QEMU after a kernel panic.
     ...['-device', 'pvpanic'],
   ]
+}
+
+/** After these messages of `kvm_cpu_exec`, QEMU prints the registers and pauses the guest, but does not exit. */
+const kvmError = /(KVM: entry failed|KVM internal error|error: kvm run failed)[ -~]{0,80}/
+/** Room for the registers of many CPUs. */
+const consoleTailBytes = 64 * 1024
+
+/** The error of KVM at the end of a host's console log, if any. The guest writes to that log too. */
+export async function readKvmError(consoleLog: string): Promise<string | undefined> {
+  const tail = await stat(consoleLog)
+    .then(({ size }) => text(createReadStream(consoleLog, { start: Math.max(0, size - consoleTailBytes) })))
+    .catch(() => '')
+  return kvmError.exec(tail)?.[0]
 }
 
 const trialGuest: Machine = { lab: 'andamio', host: 'trial', memory: '256M', cpus: 2, bootArguments: ['andamio.trial'] }
@@ -131,6 +149,8 @@ exec timeout --foreground --signal KILL ${limitSeconds} sh -euc ${renderSandbox(
   }).finally(() => rm(folder, { recursive: true }))
   signal?.throwIfAborted()
   if (code === 0 && stdout.includes(trialMarker)) return undefined
+  const [kvmFailure] = kvmError.exec(stderr) ?? []
+  if (kvmFailure) return { cause: `a trial boot failed (${kvmFailure})`, remedy: stopOtherHypervisors }
   if (performance.now() - startedAt >= limitSeconds * 1000)
     return { cause: `a trial guest did not boot within ${limitSeconds} s` }
   return explainTrialFailure(startError?.message ?? `${stdout}\n${stderr}`)
@@ -141,7 +161,5 @@ export function explainTrialFailure(output: string): Obstacle {
   const [own = ''] = output.split(/^\[rootlesskit:child *\] error: command/m)
   const lines = own.split(/[\r\n]+/).filter(line => /\S/.test(line) && !/warning:|reboot:/.test(line))
   const cause = `a trial boot failed (${lines.at(-1) ?? 'without a message'})`
-  return /resource busy/.test(output)
-    ? { cause, remedy: 'stop the virtual machines of VirtualBox or VMware' }
-    : { cause }
+  return /resource busy/.test(output) ? { cause, remedy: stopOtherHypervisors } : { cause }
 }
