@@ -1,3 +1,4 @@
+import { isOnPath } from '../../engine/inventory/called-as.mjs'
 import { labKey } from '../../engine/inventory/lab.ts'
 import { loopback } from '../../engine/play/ports.ts'
 import type { RoleView } from '../../engine/play/role.ts'
@@ -27,10 +28,12 @@ export default defineSystem({
             'This deletes servers of the file manager, stops a worker, and restarts all workers: pods on them end.',
           shows: 'The demo deletes one of the file manager’s servers.',
         }),
-        next: node =>
-          node === loopback
-            ? `\`npx clienteFileManager --lab ${labKey(view.lab)} ${node}\` for the file manager`
-            : `\`npx clienteFileManager ${node}\`, or any other node, for the file manager`,
+        next(node) {
+          const client = `${isOnPath() ? '' : 'npx '}clienteFileManager`
+          return node === loopback
+            ? `\`${client} --lab ${labKey(view.lab)} ${node}\` for the file manager`
+            : `\`${client} ${node}\`, or any other node, for the file manager`
+        },
       }
     )
   },
