@@ -1,7 +1,7 @@
 // The variables and files through which `andamio env` gives a terminal its lab
 // (docs/adr/0037-kubectl-keeps-its-settings.md). The shell's side is in playbooks/terminal/.
-import { existsSync, realpathSync } from 'node:fs'
-import { delimiter, join } from 'node:path'
+import { lstatSync, readlinkSync } from 'node:fs'
+import { delimiter, join, resolve } from 'node:path'
 
 /** What the variables of a lab's terminals point to. It has no secrets, and exists before and after the lab. */
 export interface TerminalLayout {
@@ -22,8 +22,9 @@ export function terminalLayout(folder: string): TerminalLayout {
   return { folder, link, program: join(folder, 'program'), fallback, kubeconfig }
 }
 
+/** Also if that state folder does not exist. */
 export const isLinkedTo = ({ link }: TerminalLayout, stateFolder: string): boolean =>
-  existsSync(link) && existsSync(stateFolder) && realpathSync(link) === realpathSync(stateFolder)
+  lstatSync(link, { throwIfNoEntry: false })?.isSymbolicLink() === true && readlinkSync(link) === resolve(stateFolder)
 
 /** Whether a plain `kubectl` in this terminal means the lab of that state folder. */
 export function isTerminalLab(stateFolder: string): boolean {

@@ -1,6 +1,6 @@
 // Keeps the files valid through which terminals reach a lab after `andamio env`. kube/terminal.ts describes them.
 import { existsSync, readFileSync } from 'node:fs'
-import { readlink, rm, symlink } from 'node:fs/promises'
+import { rm, symlink } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { findProxy } from '../../../engine/connection/proxy.ts'
 import { writePrivateFile } from '../../../engine/pki/authority.ts'
@@ -32,8 +32,8 @@ export async function locateTerminal({ lab, stateFolder, provider }: Run): Promi
 
 /** Needs no lab, and creates no state folder. */
 export async function createTerminal(run: Run, terminal: TerminalLayout): Promise<void> {
-  // Clients refuse this server and this context, and print their names.
-  const reason = `the lab ${run.lab.name} is not running; see: andamio status`
+  // Clients refuse an unknown context, and a server with a path but no scheme. They print both as they are.
+  const reason = `none/the lab ${run.lab.name} is not running; see: andamio status`
   const fallback = {
     apiVersion: 'v1',
     kind: 'Config',
@@ -83,7 +83,7 @@ async function publish(
   const address = isDirect ? await run.ports.expose(host, conf.port) : { host: loopback, port: apiPort }
   await settingsOf(run).share({ ...conf, ...address, servername: serverName })
   await writeProgram(terminal, program, address.host)
-  await link(terminal, resolve(run.stateFolder))
+  if (!isLinkedTo(terminal, run.stateFolder)) await link(terminal, resolve(run.stateFolder))
 
   const advice = problem ? [problem] : []
   if (!isDirect && !(await isForwardingAll(run)))
@@ -94,7 +94,6 @@ async function publish(
 }
 
 async function link({ link }: TerminalLayout, stateFolder: string): Promise<void> {
-  if ((await readlink(link).catch(() => undefined)) === stateFolder) return
   // Before the lab exists, `kubectl config` creates folders in its place, for its locks.
   await rm(link, { force: true, recursive: true })
   await symlink(stateFolder, link).catch((error: NodeJS.ErrnoException) => {
