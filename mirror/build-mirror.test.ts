@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { AndamioError } from '../engine/errors.ts'
+import { retryWhileLocked } from '../engine/process/apt-lock.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import {
@@ -8,7 +9,6 @@ import {
   findMissingWithDependencies,
   installPackages,
   missingPackages,
-  retryWhileLocked,
   stepsToBuild,
 } from './build-mirror.ts'
 import { runCommand } from './command.ts'

@@ -2,8 +2,7 @@ import { mkdir } from 'node:fs/promises'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import pLimit from 'p-limit'
-import pRetry from 'p-retry'
-import { AndamioError } from '../engine/errors.ts'
+import { retryWhileLocked } from '../engine/process/apt-lock.ts'
 import { runProgram } from '../engine/process/run.ts'
 import type { GoToolchainSource, GoVariables } from '../kube/images/program.ts'
 import { type BuildOptions, buildStep } from './build-step.ts'
@@ -154,7 +153,6 @@ export async function buildSteps(steps: readonly MirrorStep[], options: BuildOpt
 type Run = (program: string, args: readonly string[], options?: CommandOptions) => Promise<string>
 
 const lockLimitSeconds = 600
-const lockPollSeconds = 3
 
 /** Returns those of these Debian packages that are not installed here. */
 export async function missingPackages(requested: readonly string[], run: Run): Promise<readonly string[]> {
@@ -181,7 +179,7 @@ export async function installPackages(names: readonly string[], run: Run): Promi
   const env = { DEBIAN_FRONTEND: 'noninteractive', NEEDRESTART_SUSPEND: '1' }
   const next = `Try it by hand: apt-get install ${names.join(' ')}`
   if ((await run('dpkg', ['--audit'])).trim() !== '')
-    await run('dpkg', ['--configure', '--pending'], { env, letFinish: true })
+    await retryWhileLocked(() => run('dpkg', ['--configure', '--pending'], { env, letFinish: true }))
   const update = () => run('apt-get', [...options, 'update'], { env, next, silenceSeconds: lockLimitSeconds })
   const updateError = await retryWhileLocked(update).then(
     () => undefined,
@@ -189,20 +187,8 @@ export async function installPackages(names: readonly string[], run: Run): Promi
   )
   const install = ['install', '--yes', '--no-install-recommends', '--no-upgrade', '--no-remove', ...names]
   try {
-    await run('apt-get', [...options, ...install], { env, next, letFinish: true })
+    await retryWhileLocked(() => run('apt-get', [...options, ...install], { env, next, letFinish: true }))
   } catch (error) {
     throw updateError ?? error
   }
 }
-
-/** Retries while apt's lists are locked; `DPkg::Lock::Timeout` does not cover that lock. */
-export function retryWhileLocked<T>(action: () => Promise<T>, pollSeconds = lockPollSeconds): Promise<T> {
-  return pRetry(action, {
-    retries: Math.ceil(lockLimitSeconds / pollSeconds),
-    factor: 1,
-    minTimeout: pollSeconds * 1000,
-    shouldRetry: ({ error }) => error instanceof AndamioError && (error.failure.stderr ?? []).some(isLockLine),
-  })
-}
-
-const isLockLine = (line: string): boolean => /Could not get lock|Unable to lock/.test(line)

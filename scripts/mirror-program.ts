@@ -22,7 +22,7 @@ const about = {
     '--check           list what is missing',
     '--export lab.tar  build all that the lab needs, images too, and write it to one file',
     '--import lab.tar  take it from that file, without Go or a compiler',
-    "--refresh         take Debian's updates; up --update brings them to a lab",
+    "--refresh         take Debian's updates, for hosts and images that are made afterwards",
     '--prune --check   list what earlier versions have left, and its size',
   ],
   exits: [0, 2, 64, 70, 130],
@@ -149,7 +149,10 @@ async function build(refresh: boolean): Promise<number> {
     await buildMirror(options, firstLabSteps)
     const seconds = ((Date.now() - since) / 1000).toFixed(1)
     console.log(`The mirror is in ${cacheFolder()}/mirror: ${firstLabSteps.length} parts, ${seconds} s.`)
-    if (refresh) console.log(`New labs get these parts. For an existing one: ${calledAs('up')} --update`)
+    if (refresh)
+      console.log(
+        `New labs get these parts, and so do a lab's new hosts after ${calledAs('up')} --update. Existing hosts keep their packages: run apt-get upgrade on them.`,
+      )
     return exitCode.done
   } catch (error) {
     if (!interrupted.signal.aborted) throw error

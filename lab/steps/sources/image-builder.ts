@@ -58,6 +58,7 @@ async function requireBuilder(run: Run): Promise<void> {
   await throwIfBlocked(run)
   if (!canInstall(run, blocker)) throw new AndamioError(blocker)
   await installBuilder(run.emit)
+  await warnOfOldBuildah(run, images)
   await requireBuildTools(images, buildEnvironmentOf(run))
 }
 
