@@ -52,6 +52,15 @@ test('a unit that does not run is started; stale files do not matter', () => {
   expect(wish.diff(absent, nothing)).toEqual([{ attribute: 'enabled', before: false, after: true }, ...started])
 })
 
+test('without running, freshAfter restarts only a unit that runs, and only for what the role names', () => {
+  const changesOf = (options: object, found: Partial<UnitState>) =>
+    systemdUnit({ name: 'a', ...options }).diff(present({ ...state, stale: ['/etc/a.conf'], ...found }), nothing)
+  expect(changesOf({ freshAfter: [conf] }, {})).toEqual(reads)
+  expect(changesOf({ freshAfter: [conf] }, { active: 'inactive' })).toEqual([])
+  expect(changesOf({ freshAfter: [conf] }, { stale: ['unit files'] })).toEqual([])
+  expect(changesOf({ enabled: true }, {})).toEqual([])
+})
+
 test('undeclared attributes are not changed, and false is declared', () => {
   expect(systemdUnit({ name: 'a', enabled: true }).diff(present({ ...state, active: 'failed' }), nothing)).toEqual([])
   const off = systemdUnit({ name: 'a', enabled: false, running: false })

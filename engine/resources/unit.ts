@@ -34,6 +34,8 @@ export interface UnitSpec {
   readonly running?: boolean
   /** Files that the unit reads at its start; it is stale if one has changed since. */
   readonly inputs: readonly string[]
+  /** It has `freshAfter`, and so is restarted even if `running` is not declared. */
+  readonly staysFresh?: boolean
   readonly file?: FilePart
   readonly reload?: boolean
   readonly validate?: string
@@ -78,14 +80,16 @@ export function unitChanges(
 
 /** A unit that still runs with older files must be restarted; the change names those files. */
 function staleChanges(
-  { running: shouldRun, inputs, file }: UnitSpec,
+  { running: shouldRun, staysFresh, inputs, file }: UnitSpec,
   state: UnitState | undefined,
   will: WillChange,
   fileChanges: boolean,
 ): readonly Change[] {
-  if (!shouldRun || !state || !running(state)) return []
+  if (!(shouldRun ?? staysFresh) || !state || !running(state)) return []
   const changing = inputs.filter(path => will.change({ kind: 'file', id: path }))
   const stale = new Set([...state.stale, ...changing, ...(fileChanges && file ? [file.path] : [])])
+  // Without `running`, only what the role names is a reason for a restart.
+  if (!shouldRun) stale.delete(unitFiles)
   if (stale.size === 0) return []
   return [{ attribute: 'has read', before: `an older ${[...stale].sort().join(', ')}`, after: 'the current one' }]
 }
@@ -114,7 +118,7 @@ export async function applyUnit(
     steps.push(sh`systemctl ${desired.enabled ? 'enable' : 'disable'} ${isNew ? ['--no-reload'] : []} -- ${unit}`)
   if (!differs('enabled') || isNew) steps.push(reloadWhereNeeded(desired, state))
   if (differs('running') && !desired.running) steps.push(sh`systemctl stop -- ${unit}`)
-  if (desired.running && (differs('running') || differs('has')))
+  if ((desired.running && differs('running')) || differs('has'))
     steps.push(...validateCommands(desired), ...startCommands(desired, { verb: startVerb(desired, state), isNew }))
   const what = `apply the declared state of ${unit}`
   await on.run(steps.join('\n'), { what, timeoutSeconds: 300, ...withFile(desired.file, state?.file ?? null) })
@@ -130,9 +134,12 @@ ${raw(validate)}
 }
 
 /** systemd restarts a unit that cannot reload. Changes of the unit itself always need a restart. */
-function startVerb({ reload, inputs }: UnitSpec, state: UnitState | undefined): string {
+function startVerb({ running: shouldRun, reload, inputs }: UnitSpec, state: UnitState | undefined): string {
   if (!running(state)) return 'start'
-  return reload && state?.stale.every(path => inputs.includes(path)) ? 'reload-or-restart' : 'restart'
+  const reloadable = new Set(inputs)
+  const verb = reload && state?.stale.every(path => reloadable.has(path)) ? 'reload-or-restart' : 'restart'
+  // Someone may have stopped it since the probe.
+  return shouldRun ? verb : `try-${verb}`
 }
 
 /**
@@ -188,7 +195,10 @@ export interface SystemdUnitOptions {
   readonly enabled?: boolean
   /** Runs now. Unchanged if undefined. */
   readonly running?: boolean
-  /** Files, packages or any other resources that it uses: it is restarted if one has changed since its start. */
+  /**
+   * Files, packages or any other resources that it uses: if it runs, it is restarted when one has changed since its
+   * start. Only `running: true` starts a stopped unit.
+   */
   readonly freshAfter?: Refs
   /** `systemctl reload` makes it read those files again, so it needs no restart for them. */
   readonly reload?: boolean
@@ -197,7 +207,7 @@ export interface SystemdUnitOptions {
    * running unchanged.
    */
   readonly validate?: string
-  /** Content of the unit file in /etc/systemd/system; read at its start like the files of `freshAfter`. */
+  /** Content of the unit file in /etc/systemd/system. With `running: true` or `freshAfter`, a change restarts it. */
   readonly unitFile?: Content
 }
 
@@ -237,6 +247,7 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
     inputs,
     ...(enabled !== undefined && { enabled }),
     ...(running !== undefined && { running }),
+    ...(options.freshAfter && { staysFresh: true }),
     ...(file && { file }),
     ...(reload && { reload }),
     ...(validate !== undefined && { validate }),
@@ -256,12 +267,36 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
         : current.is === 'absent' && (enabled || running)
           ? findMissingPrerequisite(`systemd-unit ${unit}`, [{ kind: 'systemd-unit', id: unit }], will)
           : undefined,
-    ...(file && { warnings: partWarnings(file) }),
+    warnings(current, changes) {
+      const skipped = this.site && running === undefined && explainSkippedRestart(desired, current, changes)
+      return [...(file ? partWarnings(file)(current) : []), ...(skipped ? [skipped] : [])]
+    },
     texts: current => (file ? [partText('file', file, current.is === 'present' ? current.state.file : null)] : []),
     apply: (on, current, unseen) => applyUnit(on, desired, current, unseen),
     adviseOn: remaining =>
       running && remaining.some(({ attribute }) => attribute === 'running') ? adviseOnExit(unit) : undefined,
   }
+}
+
+/** For a unit whose role does not declare `running`. One that was stopped on purpose needs no explanation. */
+function explainSkippedRestart(
+  { unit, staysFresh }: UnitSpec,
+  current: Present<UnitState> | Absent,
+  changes: readonly Change[],
+): string | false {
+  if (!staysFresh) {
+    const hasOldFile =
+      current.is === 'present' && running(current.state) && changes.some(({ attribute }) => attribute === 'file')
+    return (
+      hasOldFile && `${unit} keeps running with its old unit file. To restart it, add running: true or freshAfter: [].`
+    )
+  }
+  if (current.is === 'absent')
+    return changes.length === 0 && `There is no unit ${unit}, so freshAfter restarts nothing. Check its name.`
+  return (
+    current.state.active === 'failed' &&
+    `${unit} has failed, and only running: true would start it. See \`journalctl -u ${unit}\` on the host.`
+  )
 }
 
 /** `systemctl start` succeeds for a simple service before its program has run. */
