@@ -9,6 +9,8 @@ export interface ExecOptions {
   readonly stdout?: Writable
   /** Files that the command writes from stdin; for logs only. */
   readonly files?: readonly UploadFile[]
+  /** The script that the command reads from the start of stdin; for logs only. */
+  readonly script?: string
   /** A random word in the script, which is ignored when two scripts are compared; for logs only. */
   readonly nonce?: string
   /** After this the host itself sends the command TERM, then KILL, and the call rejects with `command-timeout`. */

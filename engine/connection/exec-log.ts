@@ -88,7 +88,9 @@ class LoggedConnection implements Connection {
   async exec(command: string, options: ExecOptions): Promise<ExecResult> {
     const byStdin =
       /^sh -[a-z]*s$/.test(command) && (typeof options.stdin === 'string' || options.stdin instanceof Uint8Array)
-    const script = byStdin ? Buffer.from(options.stdin as string | Uint8Array).toString('utf8') : command
+    const script = byStdin
+      ? Buffer.from(options.stdin as string | Uint8Array).toString('utf8')
+      : (options.script ?? command)
     const [at, began] = [new Date().toISOString(), performance.now()]
     let code: number | null = null
     try {

@@ -5,15 +5,14 @@ import { runBatch, takeWhile } from './batch.ts'
 import { type BundleEntry, lookAhead, uploadGroupOf } from './bundle.ts'
 import { isRescuable, notConverged, stateUnknown } from './converge-errors.ts'
 import type { HostWriter } from './host.ts'
+import { keyOf, ProbeAges } from './probe-ages.ts'
 import type { Probeable } from './probe-runner.ts'
 import {
   type Absent,
   type Answer,
   type AnyResource,
   type AroundHooks,
-  hasSideEffects,
   isCondition,
-  isScripted,
   type Present,
   type Ref,
   remainingChanges,
@@ -164,7 +163,8 @@ interface ListListener {
   onEnd(resource: AnyResource, verdict: ConvergeResult, seconds: number): void
 }
 
-export const keyOf = ({ kind, id }: Ref): string => `${kind}\0${id}`
+export { keyOf }
+
 const refOf = (key: string): Ref => ({ kind: key.slice(0, key.indexOf('\0')), id: key.slice(key.indexOf('\0') + 1) })
 
 /**
@@ -194,8 +194,7 @@ class ListRun {
   readonly #start = new Map<AnyResource, Answer<Json>>()
   readonly #latest = new Map<AnyResource, Answer<Json>>()
   readonly #addTextDiffs = new Map<AnyResource, AddTextDiffs>()
-  /** Resources last probed before the latest apply; they are probed again before they are applied. */
-  readonly #stale = new Set<AnyResource>()
+  readonly #ages = new ProbeAges()
   /** Resources with an unknown outcome: they may have the same effects as changed ones. */
   readonly #unknown: Ref[] = []
   /** By key: the last changed resource that declares that it alters this one. */
@@ -207,7 +206,6 @@ class ListRun {
   #toRescue: AnyResource | undefined
   /** Results of batch members, held until their turn in the list to be reported. */
   readonly #batch = new Map<AnyResource, Promise<ConvergeResult>>()
-  #hasApplied = false
 
   constructor(target: ListTarget, listener: ListListener) {
     this.#target = target
@@ -250,7 +248,7 @@ class ListRun {
     }
     // A fallback may have undone the first steps of its attempt.
     const lasting = reached.filter(resource => !this.#isSkipped(resource))
-    if (this.#hasApplied) await verifyAll(lasting, this.#target)
+    if (this.#ages.hasApplied) await verifyAll(lasting, this.#target)
     await surroundings?.advanceTo(undefined)
   }
 
@@ -282,6 +280,7 @@ class ListRun {
     for (const [resource, answer] of answers) {
       this.#start.set(resource, answer)
       this.#latest.set(resource, answer)
+      this.#ages.recordProbe(resource)
       if (explain) this.#addTextDiffs.set(resource, explain)
       for (const ref of resource.watches ?? []) this.#watched.add(keyOf(ref))
     }
@@ -344,7 +343,7 @@ class ListRun {
   /** Converges the rest of a batch, up to a resource that is refused or unknown, with one probe before and one after. */
   async #convergeBatch(first: AnyResource, index: number): Promise<void> {
     const members = takeWhile(this.#list.slice(index), ({ batch }) => batch === first.batch)
-    await this.#refresh(members.filter(member => this.#stale.has(member) && this.#needsChange(member)))
+    await this.#refresh(members.filter(member => this.#ages.isStale(member) && this.#needsChange(member)))
     for (const [offset, member] of members.entries()) await this.#currentAnswer(member, index + offset)
     const accepted = takeWhile(members, member => {
       const current = this.#answerOf(member)
@@ -396,7 +395,7 @@ class ListRun {
     changed.add(keyOf({ kind: 'file', id: stampPath(resource) }))
     if (check) return
     await this.#stamp(resource)
-    await this.#refresh(this.#list.slice(index + 1).filter(({ watches }) => refersTo(watches, resource)))
+    this.#ages.recordStamp(resource)
   }
 
   /** Whether a `freshAfter` names the resource, or may do so once a later resource expands. */
@@ -410,7 +409,8 @@ class ListRun {
   }
 
   async #currentAnswer(resource: AnyResource, index: number): Promise<Answer<Json>> {
-    if (this.#stale.has(resource) && (this.#needsChange(resource) || this.#isUnsure(resource)))
+    if (this.#ages.isAffected(resource)) await this.#refresh([resource, ...this.#affectedAfter(index)])
+    if (this.#ages.isStale(resource) && (this.#needsChange(resource) || this.#isUnsure(resource)))
       await this.#refresh([resource])
     if (this.#answerOf(resource).is === 'unknown') await this.#refresh([resource])
     if (this.#needsChange(resource) && (await this.#target.claim?.(resource)))
@@ -418,33 +418,29 @@ class ListRun {
     return this.#answerOf(resource)
   }
 
-  /**
-   * Probes what was applied and what it may have altered, in one round trip. The lab's own roles declare what they
-   * alter; users need not, so their later resources are probed after anything with side effects, and their scripts
-   * after every change.
-   */
+  /** Probes what was applied, the next resource, and those that may have been altered, in one round trip. */
   async #probeAfterApply(index: number, applied: readonly [AnyResource, ...AnyResource[]]): Promise<Answer<Json>> {
-    const [resource] = applied
-    const written = new Set(applied.map(keyOf))
-    const altered = new Set(applied.flatMap(one => [one, ...(one.alters ?? [])]).map(keyOf))
-    const later = this.#list.slice(index + 1)
-    this.#hasApplied = true
-    for (const other of later) this.#stale.add(other)
-    const dependants = later.filter(
-      (other, distance) =>
-        distance === 0 ||
-        altered.has(keyOf(other)) ||
-        other.after?.some(ref => written.has(keyOf(ref))) ||
-        (other.site && (hasSideEffects(resource) || isScripted(other))),
-    )
-    await this.#refresh([resource, ...dependants])
-    return this.#answerOf(resource)
+    for (const resource of applied) this.#ages.recordApply(resource)
+    await this.#refresh([
+      ...new Set([...this.#list.slice(index, index + 2), ...this.#affectedAfter(index), ...applied]),
+    ])
+    return this.#answerOf(applied[0])
+  }
+
+  /**
+   * Later resources to probe in advance, which saves their round trips. One that is far ahead, or depends on a large
+   * folder, waits for its turn: probing it after every upload would take quadratic time.
+   */
+  #affectedAfter(index: number): readonly AnyResource[] {
+    return this.#list
+      .slice(index + 1, index + 2 * lookAhead)
+      .filter(other => (other.after?.length ?? 0) <= lookAhead && this.#ages.isAffected(other))
   }
 
   async #refresh(resources: readonly AnyResource[]): Promise<void> {
     for (const [resource, answer] of await this.#target.ask(resources)) {
       this.#latest.set(resource, answer)
-      this.#stale.delete(resource)
+      this.#ages.recordProbe(resource)
     }
   }
 
@@ -469,7 +465,7 @@ class ListRun {
   #stateToChange(resource: AnyResource): Present<Json> | Absent | undefined {
     const [before, now] = [this.#start.get(resource) as Answer<Json>, this.#answerOf(resource)]
     if (before.is === 'unknown' || now.is === 'unknown' || !differs(resource, before)) return undefined
-    return differs(resource, now) ? now : undefined
+    return differs(resource, now) && !this.#ages.isAffected(resource) ? now : undefined
   }
 }
 

@@ -67,7 +67,7 @@ async function probeHost(
   if (groups.length === 0) return answers
   const fragments = groups.map(group => ({
     script: (group[0] as AnyHostProbe).script([...new Set(group.flatMap(probe => probe.keys))]),
-    timeoutSeconds: Math.max(...group.map(probe => probe.timeoutSeconds ?? 10)),
+    timeoutSeconds: group.reduce((longest, probe) => Math.max(longest, probe.timeoutSeconds ?? 10), 0),
   }))
   const outputs = await queryHost(connection, fragments)
   groups.forEach((group, number) => {

@@ -61,6 +61,8 @@ interface Declaration {
   readonly wish?: Json
   /** A path that belongs to it, if that is not its id. */
   readonly creates?: string
+  /** It keeps the previous version of its path as `PATH~`. */
+  readonly hasBackup?: true
   /** Whether it removes this path, unless it knows of a resource that declares it. */
   prunes?(path: string): boolean
   /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */

@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto'
 import type { Change, Json } from '../report/events.ts'
 import { sh } from '../shell/sh.ts'
 import type { HostWriter } from './host.ts'
+import { keyOf } from './probe-ages.ts'
 import type { Absent, AnyResource, Present, Ref, WillChange } from './resource.ts'
 
 /** Resources, or lists of them such as the result of `folder()`. */
@@ -38,6 +39,9 @@ export const needsStamp = (ref: Ref): boolean => ref.kind !== 'file' || ('diff' 
 export const inputsOf = (refs: readonly Ref[]): readonly string[] =>
   refs.flatMap(ref => [...(ref.kind === 'file' ? [ref.id] : []), ...(needsStamp(ref) ? [stampPath(ref)] : [])])
 
+/** The time limit of a probe that hashes these inputs, which may be a whole folder. */
+export const secondsToHash = (inputs: readonly string[]): number => 10 + Math.floor(inputs.length / 20)
+
 export async function writeStamp(on: HostWriter, ref: Ref): Promise<void> {
   const script = sh`mkdir -p -- ${folder}; cat /proc/sys/kernel/random/uuid >${stampPath(ref)}`
   await on.run(script, { what: `record the change of ${ref.kind} ${ref.id}` })
@@ -46,8 +50,8 @@ export async function writeStamp(on: HostWriter, ref: Ref): Promise<void> {
 /** Leaves out the changes that a resource with `freshAfter` has acted on already, in an earlier play of the run. */
 export function sinceLastChange(resource: AnyResource, will: WillChange): WillChange {
   if (!resource.watches || !will.change(resource)) return will
-  const earlier = will.earlier?.() ?? []
-  const positionOf = ({ kind, id }: Ref) => earlier.findLastIndex(other => other.kind === kind && other.id === id)
+  const positions = new Map(will.earlier?.().map((ref, position) => [keyOf(ref), position]))
+  const positionOf = (ref: Ref) => positions.get(keyOf(ref)) ?? -1
   return { ...will, change: other => positionOf(other) > positionOf(resource) }
 }
 

@@ -13,7 +13,7 @@ import { lastLines } from '../connection/failures.ts'
 import { countFittingEntries, makeDirectories, sendAndRun, sendEntries, uploadFailed } from '../connection/upload.ts'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { Emit, Failure } from '../report/events.ts'
-import { quote } from '../shell/quote.ts'
+import { fitsInArgument, quote } from '../shell/quote.ts'
 import { raw, sh } from '../shell/sh.ts'
 import type { HostFacts, HostWriter, RunOptions } from './host.ts'
 import type { ApiTarget } from './probe.ts'
@@ -62,7 +62,7 @@ export class HostWriterOverSsh implements HostWriter {
 
   async run(script: string, options: RunOptions): Promise<string> {
     const { what, file } = options
-    const isLarge = file !== undefined && countFittingEntries([file]) === 0
+    const isLarge = file !== undefined && (countFittingEntries([file]) === 0 || !fitsInArgument(script))
     if (isLarge) await this.upload(file)
     const began = performance.now()
     const onEnd = this.#parts.onCommandStart?.(what)
@@ -82,15 +82,25 @@ export class HostWriterOverSsh implements HostWriter {
     const limits = { ...limitsOf(options), ...(stdout && { stdout }) }
     if (stdin === undefined) return connection.exec('sh -s', { ...limits, stdin: `{ ${text}\n}\n` })
     // The first line makes the guard wait for stdin: it must check the time limit after the input has arrived.
-    const command = `sh -c ${quote(`{ read -r _\n${text}\n}\n`)}`
-    if (typeof stdin === 'function') return this.#runWithStream(command, stdin(), limits)
-    return connection.exec(command, { ...limits, stdin: Buffer.concat([Buffer.from('\n'), bytesOf(stdin)]) })
+    const block = `{ read -r _\n${text}\n}\n`
+    // A long script precedes its input. dd reads no further, and a block that is cut off does not parse.
+    const readBlock = `eval "$(dd bs=${Buffer.byteLength(block)} count=1 iflag=fullblock status=none)"`
+    const [argument, head] = fitsInArgument(block) ? [block, '\n'] : [readBlock, `${block}\n`]
+    const command = `sh -c ${quote(argument)}`
+    const request = { ...limits, ...(argument !== block && { script: block }) }
+    if (typeof stdin === 'function') return this.#runWithStream(command, head, stdin(), request)
+    return connection.exec(command, { ...request, stdin: Buffer.concat([Buffer.from(head), bytesOf(stdin)]) })
   }
 
   /** Rethrows an error of `input`: the command sees only EOF, and may mistake truncated input for complete. */
-  async #runWithStream(command: string, input: AsyncIterable<Uint8Array>, options: ExecOptions): Promise<ExecResult> {
+  async #runWithStream(
+    command: string,
+    head: string,
+    input: AsyncIterable<Uint8Array>,
+    options: ExecOptions,
+  ): Promise<ExecResult> {
     const stdin = Readable.from(input, { objectMode: false })
-    stdin.unshift('\n')
+    stdin.unshift(head)
     try {
       const result = await this.#parts.connection.exec(command, { ...options, stdin })
       if (stdin.errored) throw stdin.errored

@@ -5,7 +5,7 @@ import type { HostWriter } from '../resource/host.ts'
 import { type Eventual, known, Late } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { type Answer, absent, type Declarer, everyRun, present, type Ref, type Resource } from '../resource/resource.ts'
-import { flatRefs, inputsOf, type Refs } from '../resource/stamp.ts'
+import { flatRefs, inputsOf, type Refs, secondsToHash } from '../resource/stamp.ts'
 import { asUser } from '../shell/as-user.ts'
 import { withOutputPipe } from '../shell/output-pipe.ts'
 import { Secret, secretDigest } from '../shell/secret.ts'
@@ -50,7 +50,7 @@ interface Common {
 export type CommandOptions = Common &
   (
     | {
-        /** Path that the command creates; if it exists, the command does not run. What a failed command has left there stops the run. */
+        /** Path that the command creates, not a pattern; if it exists, the command does not run. What a failed command has left there stops the run. */
         readonly creates: string
       }
     | {
@@ -143,6 +143,7 @@ interface Guard {
   wanted?(): string
   /** Shell text that sets `$andamio_inputs`. If it is given, the records alone show whether the command is done. */
   readonly hashInputs?: string
+  readonly timeoutSeconds?: number
 }
 
 const diffDone = ({ is }: Answer<CommandState>): readonly Change[] =>
@@ -166,6 +167,9 @@ else stat -- ${creates} >&2 || exit; answer=yes; fi`
   return {
     ...behaviour,
     creates,
+    ...(/[*?[{]/.test(creates) && {
+      adviseOn: () => `creates takes ${creates} literally, not as a pattern. Name one path, or use done as the guard.`,
+    }),
     // Only the existence of the path matters, so the type of its state is irrelevant.
     probe: probe as Command['probe'] & typeof probe,
     refuse: (current, will) => (will.earlier?.().some(mayRemove) ? undefined : behaviour.refuse?.(current, will)),
@@ -202,11 +206,19 @@ function guardByValue(options: Common, get: string, want: Eventual<string | numb
 
 function guardByInputs(options: Common, freshAfter: Refs): Behaviour {
   const watches = flatRefs(freshAfter)
-  const hashInputs = `${hashInputsScript(inputsOf(watches))}
+  const inputs = inputsOf(watches)
+  const hashInputs = `${hashInputsScript(inputs)}
 andamio_inputs=none; [ -z "$sums" ] || andamio_inputs=$(printf %s "$sums" | sha256sum)
 andamio_inputs=\${andamio_inputs%% *}`
   const script = () => `${hashInputs}\n${readLegacyScript(options.id)}\nanswer="$andamio_inputs\n$legacy"`
-  const guard: Guard = { key: options.id, hashInputs, script, parse: () => absent, diff: diffDone }
+  const guard: Guard = {
+    key: options.id,
+    hashInputs,
+    script,
+    parse: () => absent,
+    diff: diffDone,
+    timeoutSeconds: secondsToHash(inputs),
+  }
   const behaviour = recordAttempts(options, guard)
   return {
     ...behaviour,
@@ -286,6 +298,7 @@ const probeWithRecords = (options: Common, guard: Guard, declarer: Declarer): Ho
   of: 'host',
   keys: [],
   script: () => probeScript(guard),
+  ...(guard.timeoutSeconds && { timeoutSeconds: guard.timeoutSeconds }),
   parse(output): Judged {
     const { answer, verdict, isLocked } = judge(options, guard, declarer, output)
     const isRunning = isLocked && verdict.is === 'unfinished'
@@ -349,13 +362,19 @@ async function execute(on: HostWriter, options: Common, script: string, inputs =
   for (const value of Object.values(env)) if (value instanceof Late) value.now()
   const secrets = exportSecrets(env)
   const variables = [`andamio_definition=${definitionOf(options)} andamio_inputs=${inputs}`, ...secrets].join('\n')
+  const run = (text: string, input?: Buffer) =>
+    on.run(text, { what, timeoutSeconds, ...(input && { stdin: input }) }).then(applyCarriageReturns, adviseOnTimeout)
   if (secrets.length === 0 && stdin === undefined && !(known(Reflect.get(options, 'want')) instanceof Secret))
-    return applyCarriageReturns(await on.run(`${variables}\n${script}`, { what, timeoutSeconds }))
+    return run(`${variables}\n${script}`)
   const input = [`${Buffer.from(variables).toString('base64')}\n`, bytes(stdin ?? '')].map(part => Buffer.from(part))
   const readVariables = 'read -r andamio_line; eval "$(echo "$andamio_line" | base64 -d)"'
-  return applyCarriageReturns(
-    await on.run(`${readVariables}\n${script}`, { what, timeoutSeconds, stdin: Buffer.concat(input) }),
-  )
+  return run(`${readVariables}\n${script}`, Buffer.concat(input))
+}
+
+function adviseOnTimeout(error: unknown): never {
+  if (!(error instanceof AndamioError) || error.failure.code !== 'command-timeout') throw error
+  const next = `${error.failure.next} If a command of your role needs more time, raise its timeoutSeconds.`
+  throw new AndamioError({ ...error.failure, next }, error.exit)
 }
 
 /** Shows output as a terminal would: text after a carriage return replaces the text before it. */

@@ -2,7 +2,7 @@ import { dirname } from 'node:path/posix'
 import type { Change } from '../report/events.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { absent, present, type Resource } from '../resource/resource.ts'
-import { flatRefs, inputsOf, type Refs } from '../resource/stamp.ts'
+import { flatRefs, inputsOf, type Refs, secondsToHash } from '../resource/stamp.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { compare, removal } from './content.ts'
 import { checkName, checkPath } from './names.ts'
@@ -135,7 +135,7 @@ ${raw(heading('current'))}
   return {
     of: 'host',
     keys: [],
-    timeoutSeconds: 60,
+    timeoutSeconds: 50 + secondsToHash(inputs),
     script: () => script,
     parse: output => {
       if (output === '') return absent

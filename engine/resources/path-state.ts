@@ -102,7 +102,7 @@ export function readPath(output: string, path: string): PathState | null {
 
 /** The output of `pathScript`, by path. */
 interface Index {
-  readonly output: string
+  output: string
   readonly stats: Map<string, string>
   readonly hashes: Map<string, string>
   readonly targets: Map<string, string>
@@ -118,7 +118,11 @@ interface Index {
 let latest: Index | undefined
 
 function indexOf(output: string): Index {
-  if (latest?.output === output) return latest
+  if (latest?.output === output) {
+    // Comparing with an equal string takes linear time, and with the same string none.
+    latest.output = output
+    return latest
+  }
   latest = {
     output,
     stats: new Map(),
@@ -206,7 +210,7 @@ function describe(
 }
 
 /** For a name with a backslash, sha256sum starts the line with a backslash and doubles those in the name. */
-function hashOf(line: string): [path: string, hash: string] {
+export function hashOf(line: string): [path: string, hash: string] {
   const plain = line.startsWith('\\') ? line.slice(1).replaceAll('\\\\', '\\') : line
   return [plain.slice(66), plain.slice(0, 64)]
 }

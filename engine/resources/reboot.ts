@@ -4,9 +4,10 @@ import { notYet, pollUntil } from '../process/poll.ts'
 import type { HostWriter } from '../resource/host.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { present, type Resource } from '../resource/resource.ts'
-import { flatRefs, inputsOf, type Refs } from '../resource/stamp.ts'
+import { flatRefs, inputsOf, type Refs, secondsToHash } from '../resource/stamp.ts'
 import { raw, sh } from '../shell/sh.ts'
-import { hashInputsScript } from './systemd-probe.ts'
+import { hashOf } from './path-state.ts'
+import { changeTimesScript, hashInputsScript } from './systemd-probe.ts'
 
 export interface RebootOptions {
   /** Tells several reboots of a play apart. Default `host`. */
@@ -45,7 +46,8 @@ export function reboot({
   const inputs = inputsOf(watches)
   const diff: Resource<BootState>['diff'] = (current, will) => {
     const state = current.is === 'present' ? current.state : undefined
-    const reasons = inputs.filter(path => state?.stale.includes(path) || will.change({ kind: 'file', id: path }))
+    const stale = new Set(state?.stale)
+    const reasons = inputs.filter(path => stale.has(path) || will.change({ kind: 'file', id: path }))
     if (ifRequired && state?.required) reasons.push(requiredFile)
     return reasons.length === 0 ? [] : [{ attribute: 'booted', before: `before ${reasons.join(', ')}`, after: 'again' }]
   }
@@ -95,21 +97,23 @@ echo "$boot"`
 const bootProbe = (inputs: readonly string[]): HostProbe<BootState> => ({
   of: 'host',
   keys: [],
+  timeoutSeconds: secondsToHash(inputs),
   script: () => sh`${raw(identifyBoot)}
 booted=$(($(sed -n 's/^btime //p' /proc/stat) + started / 100))
 ended=$(head -n 1 ${marker} 2>/dev/null) || ended=$boot
 echo "container=$(cat /run/systemd/container 2>/dev/null)"
 if [ -e ${requiredFile} ]; then echo required; fi
-for path in ${inputs}; do
-  [ -f "$path" ] && [ "$(stat -c %Z -- "$path")" -ge "$booted" ] || continue
-  [ "$ended" != "$boot" ] && sha256sum -- "$path" | grep -qxFf ${marker} || printf '%s\n' "$path"
-done`,
+hashed=/dev/null; [ "$ended" = "$boot" ] || hashed=${marker}
+${raw(changeTimesScript(inputs))} | while IFS= read -r line; do
+  if [ -f "\${line#* }" ] && [ "\${line%% *}" -ge "$booted" ]; then printf '%s\0' "\${line#* }"; fi
+done | xargs -0r sha256sum -- | grep -avxFf "$hashed" || [ $? = 1 ]`,
   parse(output) {
     const [container = '', ...lines] = output.split('\n')
+    const stale = new Map(lines.map(hashOf))
     return present({
       container: container.slice('container='.length),
       required: lines.includes('required'),
-      stale: inputs.filter(path => lines.includes(path)),
+      stale: inputs.filter(path => stale.has(path)),
     })
   },
 })

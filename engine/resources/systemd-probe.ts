@@ -1,6 +1,7 @@
 import { basename } from 'node:path/posix'
 import type { HostProbe } from '../resource/probe.ts'
 import { absent, present } from '../resource/resource.ts'
+import { secondsToHash } from '../resource/stamp.ts'
 import { sh } from '../shell/sh.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
 
@@ -49,6 +50,7 @@ export function unitProbe({ unit, inputs, file, where, bindOf }: UnitProbeOption
       ...(bindOf ? [`bind ${bindOf} ${where}`] : []),
     ],
     script: unitScript,
+    timeoutSeconds: secondsToHash(inputs),
     parse: output => {
       if (output === 'no systemctl') return absent
       const properties = readUnit(section(output, 'units'), unit)
@@ -115,7 +117,7 @@ done`,
     heading('markers'),
     markers.length > 0 ? sh`grep -s '' /dev/null ${markers.map(markerOf)}; [ $? -le 2 ] || exit` : '',
     heading('times'),
-    inputs.length > 0 ? sh`stat -c '%Z %n' -- ${[...markers.map(invocationLink), ...inputs]} 2>/dev/null` : '',
+    inputs.length > 0 ? changeTimesScript([...markers.map(invocationLink), ...inputs]) : '',
     heading('sums'),
     inputs.length > 0 ? checksumScript(inputs) : '',
     heading('mounts'),
@@ -240,11 +242,13 @@ function byPath(output: string, pattern: RegExp): ReadonlyMap<string, string> {
   return new Map(entries)
 }
 
+/** Prints `SECONDS PATH` for each path that exists. */
+export const changeTimesScript = (paths: readonly string[]): string =>
+  sh`printf '%s\0' ${paths} | xargs -0 stat -c '%Z %n' -- 2>/dev/null`
+
 /** Prints checksums in the format of sha256sum, only of regular files: reading a pipe would block. */
 export const checksumScript = (paths: readonly string[]): string => sh`(
-set --
-for path in ${paths}; do if [ -f "$path" ]; then set -- "$@" "$path"; fi; done
-[ $# -eq 0 ] || sha256sum -- "$@" 2>/dev/null
+for path in ${paths}; do if [ -f "$path" ]; then printf '%s\0' "$path"; fi; done | xargs -0r sha256sum -- 2>/dev/null
 )`
 
 /** Runs before the unit starts, and hashes what it is about to read. The unit has not read any later change. */

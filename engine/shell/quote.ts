@@ -12,3 +12,9 @@ export function quote(value: string): string {
   if (value.includes('\0')) throw new TypeError('a shell word cannot contain NUL')
   return plainWord.test(value) && !reserved.has(value) ? value : `'${value.replaceAll("'", "'\\''")}'`
 }
+
+/**
+ * Whether a script may be the argument of `sh -c`. Linux allows 128 KiB for one argument; half of that is left for what
+ * wraps the script, which is quoted twice on its way through SSH.
+ */
+export const fitsInArgument = (script: string): boolean => Buffer.byteLength(quote(quote(script))) <= 64 * 1024
