@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest'
 import { Late } from '../resource/late.ts'
+import { writeFolder } from '../testing/scratch.ts'
+import { takeRoleWarnings } from './call-site.ts'
 import { resources } from './catalogue.ts'
 
 /** Calls functions as a playbook in JavaScript would. */
@@ -35,4 +37,48 @@ test('correct, late and missing values are accepted', () => {
   expect(call('file', { path: '/etc/x', content, owner: 1000, after: undefined })?.id).toBe('/etc/x')
   expect(call('aptPackages', ['nginx'])?.id).toContain('nginx')
   expect(call('sysctl', { 'vm.swappiness': 1 }, { name: '90-x' })?.id).toBe('90-x')
+})
+
+function warningsOf(name: string, ...args: unknown[]): readonly string[] {
+  takeRoleWarnings()
+  call(name, ...args)
+  return takeRoleWarnings().map(({ text }) => text)
+}
+
+const path = '/srv/x'
+
+test.each([
+  ['systemdUnit', 'reload', { name: 'a', running: true, reload: true }, { freshAfter: [] }],
+  ['systemdUnit', 'validate', { name: 'a', validate: 'true' }, { running: true }],
+  ['file', 'backup', { path, content: '', once: true, backup: true }, { once: false }],
+  ['file', 'inPlace', { path, content: '', once: true, inPlace: true }, { once: false }],
+  ['copy', 'backup', { path, from: '/a', once: true, backup: true }, { once: false }],
+  ['directory', 'preserve', { path, preserve: true, mode: '0700', owner: 0 }, { owner: undefined }],
+  ['command', 'want', { id: 'a', run: ':', creates: path, want: 0 }, { creates: undefined, get: ':' }],
+  [
+    'editFile',
+    'first',
+    { path, edits: [{ line: 'a', first: true }] },
+    { edits: [{ line: 'a', first: true, match: /a/ }] },
+  ],
+  ['group', 'system', { name: 'a', system: true, gid: 2000 }, { gid: 900 }],
+  ['reboot', 'every change', { ifRequired: false }, { freshAfter: [] }],
+])('%s warns that it ignores %s, until that is corrected', (name, option, options, correction) => {
+  expect(warningsOf(name, options)).toEqual([expect.stringContaining(`${name} ignores ${option}`)])
+  expect(warningsOf(name, { ...options, ...correction })).toEqual([])
+})
+
+test('options of a package need its version', () => {
+  const warningsWith = (more: object) =>
+    warningsOf('aptPackages', [{ name: 'nginx', keeps: '1.*', ...more }], { downgrade: true })
+  expect(warningsWith({ verison: '1.2' }).join()).toMatch(/ignores keeps.*ignores verison.*ignores downgrade/)
+  expect(warningsWith({ version: '1.2' })).toEqual([])
+})
+
+test('keep needs prune, and does not prevent an upload', () => {
+  const from = writeFolder({ '.env': '', 'uploads/.gitkeep': '', page: '' })
+  const warningsWith = (more: object) => warningsOf('folder', { path, from, keep: ['.env', 'uploads'], ...more })
+  expect(warningsWith({})).toEqual([expect.stringContaining('ignores keep')])
+  expect(warningsWith({ prune: true })).toEqual([expect.stringContaining('overwrites .env in /srv/x')])
+  expect(warningsWith({ prune: true, exclude: ['.env'] })).toEqual([])
 })

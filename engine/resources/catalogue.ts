@@ -1,6 +1,7 @@
 import { didYouMean } from '../suggest.ts'
-import { withCallSite } from './call-site.ts'
+import { addRoleWarning, withCallSite } from './call-site.ts'
 import type { FirewallRule } from './firewall-rules.ts'
+import { findIgnoredOptions } from './ignored-options.ts'
 import * as functions from './index.ts'
 import type { Edit } from './text-edits.ts'
 
@@ -171,6 +172,7 @@ const checks: { readonly [N in Name]?: Spec } = {
     fileMode: 'string',
     prune: 'boolean',
     keep: 'list',
+    exclude: 'list',
   }),
   gitCheckout: spec('gitCheckout', 0, {
     repository: 'string',
@@ -263,7 +265,9 @@ function withValidation(name: string, make: Factory): Factory {
     // `paths.map(directoryAbsent)` passes an index and the list.
     const isIndex = typeof given === 'number' && Array.isArray(args[argumentIndex + 1])
     if (!isIndex) checkOptions(name, given === undefined ? {} : given, options, required)
-    return make(...args)
+    const result = make(...args)
+    for (const warning of findIgnoredOptions(name, args)) addRoleWarning(warning)
+    return result
   }
 }
 

@@ -44,6 +44,7 @@ function downloadOf(options: DownloadOptions): Resource<PathState> {
   return {
     kind: 'file',
     id: checkPath(path),
+    ...(backup && { hasBackup: true }),
     probe: { ...pathProbe(path, owner, ['program curl']), timeoutSeconds },
     diff: current => {
       const changes = [
@@ -97,6 +98,7 @@ function copyOf(options: CopyOptions): Resource<CopyState> {
     kind: 'file',
     id: path,
     after: [source, ...after],
+    ...(backup && { hasBackup: true }),
     probe: copyProbe(from, path, owner),
     diff: current => {
       if (current.is === 'absent') return compare(desired, {})

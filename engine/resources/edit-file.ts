@@ -64,6 +64,7 @@ function editedFile(options: EditFileOptions): Resource<PathState> {
     kind: 'file',
     id: checkPath(path),
     ...(after && { after }),
+    ...(options.backup && { hasBackup: true }),
     editing: options,
     probe: contentProbe(path, owner, options.follow),
     wish: { edits: edits.map((edit, index) => changeOf(edit, index).attribute) },

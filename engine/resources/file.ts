@@ -151,6 +151,7 @@ export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<
       if (this.site && holdsSecret(part)) await adoptSecret(path, writer, current)
     },
     ...(after && { after }),
+    ...(backup && { hasBackup: true }),
     ...(!isPlain && { wish: { validate: validate ?? null, once, backup, inPlace, follow: follow ?? false } }),
   }
 }

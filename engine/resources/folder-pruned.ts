@@ -1,115 +1,217 @@
 /** The part of `folder` that removes what its source does not have. */
 import { dirname } from 'node:path/posix'
-import type { Change } from '../report/events.ts'
+import type { Change, Failure } from '../report/events.ts'
 import { counted } from '../report/text.ts'
 import type { HostProbe } from '../resource/probe.ts'
-import { type AnyResource, absent, type Declarer, present, type Resource } from '../resource/resource.ts'
+import {
+  type Absent,
+  type AnyResource,
+  absent,
+  type Declarer,
+  type Present,
+  present,
+  type Ref,
+  type Resource,
+} from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
-import { unescapeMount } from './path-state.ts'
+import { stateOf } from './file-part.ts'
+import { covers, malformedAdvice, type Pattern, withParents } from './folder-patterns.ts'
+import { type PathState, unescapeMount } from './path-state.ts'
 import { findMissingPrerequisite, isWithin, withPrerequisites } from './prerequisites.ts'
 
-/** Paths within the folder, each before its parent. They are Latin-1 strings, because a name need not be UTF-8. */
-type Extras = readonly string[]
-
+/** Names are paths within the folder. They are Latin-1 strings, because a name need not be UTF-8. */
 const toBytes = (name: string): string => Buffer.from(name).toString('latin1')
 const toText = (name: string): string => Buffer.from(name, 'latin1').toString()
+
+const namesBelow = (top: string, paths: readonly string[]): readonly string[] =>
+  paths.flatMap(other => (other.startsWith(`${top}/`) ? toBytes(other.slice(top.length + 1)) : []))
+
+interface Folder {
+  readonly path: string
+  /** The kind of each resource that copies a path of the source, by name. */
+  readonly source: ReadonlyMap<string, string>
+  readonly patterns: readonly Pattern[]
+}
+
+interface Listing {
+  /** The type of each entry on the host by name, as `find` prints it: `f`, `d`, `l`. */
+  readonly types: ReadonlyMap<string, string>
+  readonly mounts: readonly string[]
+}
+
+type Removals = {
+  /** Each comes before its parent. */
+  readonly names: readonly string[]
+  /** One of them that must stay. */
+  readonly kept: string | null
+  /** A malformed pattern that matches nothing, so what it should keep is unknown. */
+  readonly malformed: string | null
+}
 
 /** The probes of the directories that `folder` copies. One that a role declares itself keeps its content. */
 export const copiedDirectories = new WeakSet<object>()
 
 /** The paths that a resource may stand for on its host. The id of an archive is `PATH (NAME)`. */
-export const pathsOf = ({ id, creates }: AnyResource): readonly string[] =>
-  creates ? [creates] : [id.replace(/ \(.*\)$/, ''), id]
+export const pathsOf = ({ id, creates, hasBackup }: AnyResource): readonly string[] =>
+  creates ? [creates] : [id.replace(/ \(.*\)$/, ''), id, ...(hasBackup ? [`${id}~`] : [])]
 
-/** `copied` has the absolute paths of all that the source has. */
-export function folderPruned(path: string, copied: readonly string[], keep: readonly string[]): Resource<Extras> {
+/**
+ * Adds two removals to the copies, of which the first is the folder itself. A file in the place of a directory, or the
+ * reverse, must go before the copies. All else goes after them, because the old version may still be using it.
+ */
+export function withPruning(
+  path: string,
+  copies: readonly Resource<PathState>[],
+  patterns: readonly Pattern[],
+): AnyResource[] {
   if (dirname(path) === '/') throw new TypeError(`folder: ${path} is a top-level directory, which is never pruned`)
-  const patterns = keep.map(checkPattern)
-  const namesBelow = (top: string, paths: readonly string[]) =>
-    paths.flatMap(other => (other.startsWith(`${top}/`) ? toBytes(other.slice(top.length + 1)) : []))
-  const copies = new Set(copied)
-  const wanted = new Set(namesBelow(path, copied))
-
-  function parse(output: string, declarer: Declarer | undefined): Extras {
-    const [listing = '', real = path, ...mounts] = output.split('\n')
-    const entries = Buffer.from(listing, 'base64').toString('latin1').split('\0')
-    if (entries.pop() !== 'end') throw new Error(`${path} could not be listed completely`)
-    const marked = (mark: string) => entries.flatMap(entry => (entry.startsWith(mark) ? entry.slice(1) : []))
-    const extras = marked('-').filter(name => !wanted.has(name))
-    if (extras.length === 0) return []
-    const declared = declarer?.listAll().map(({ resource }) => resource) ?? []
-    const isCopy = ({ id, kind, probe }: AnyResource) =>
-      copies.has(id) && (kind === 'file' || copiedDirectories.has(probe))
-    const kept = [
-      ...marked('+'),
-      ...namesBelow(real, mounts.map(unescapeMount)),
-      ...namesBelow(path, declared.filter(resource => !isCopy(resource)).flatMap(pathsOf)),
-    ]
-    const isKept = (name: string) => kept.some(other => isWithin(name, other) || isWithin(other, name))
-    return extras
-      .filter(name => !isKept(name))
-      .sort()
-      .reverse()
-  }
-
-  const probeFor = (declarer?: Declarer): HostProbe<Extras> =>
-    withPrerequisites(
-      {
-        of: 'host',
-        keys: [],
-        timeoutSeconds: 300,
-        script: () => listScript(path, patterns),
-        parse: output => (output === '' ? absent : present(parse(output, declarer))),
-      },
-      [`trusted-path ${path}`, `writable ${path}`],
-    )
-
-  return {
-    kind: 'folder-pruned',
-    id: path,
-    probe: probeFor(),
-    probeFor,
+  const [top, content] = [copies.slice(0, 1), copies.slice(1)]
+  const nameOf = (other: string) => other.slice(path.length + 1)
+  const source = new Map(content.map(({ id, kind }) => [toBytes(nameOf(id)), kind]))
+  // An earlier package or command may add files, but hardly a conflict.
+  const conflicts = { ...removal({ path, source, patterns }, 'conflicts'), unsure: () => undefined }
+  const extras: Resource<Removals> = {
+    ...removal({ path, source, patterns }, 'extras'),
     prunes: other =>
+      other !== path &&
       isWithin(other, path) &&
-      !copies.has(other) &&
-      !patterns.some(pattern => covers(pattern, `.${other.slice(path.length)}`)),
-    diff: current => (current.is === 'present' ? describeRemovals(path, current.state) : []),
-    refuse: (current, will) => findMissingPrerequisite(path, current.lacks, will),
-    adviseOn: () => `Something else writes into ${path}. List its files in the option keep.`,
-    async apply(on, current) {
-      const stdin = Buffer.from(current.is === 'present' ? current.state.join('\0') : '', 'latin1')
-      // A list that a lost connection has cut off may end in the name of another file.
-      const script = sh`list=$(base64 -w 0); [ \${#list} = ${stdin.toString('base64').length} ]
-cd ${path}; echo "$list" | base64 -d | xargs -0r rm -df --`
-      await on.run(script, { what: `prune ${path}`, stdin, timeoutSeconds: 1800 })
+      !source.has(toBytes(nameOf(other))) &&
+      !covers(patterns, nameOf(other)),
+    warnings(current) {
+      const pattern = stateOf(current)?.malformed
+      return pattern ? [`The pattern ${pattern} of keep is malformed. ${malformedAdvice}`] : []
+    },
+  }
+  return [...top, conflicts, ...content.map(copy => afterRemoval(copy, conflicts)), extras]
+}
+
+/** A link in the place of a directory is no conflict to resolve: someone has moved that data on purpose. */
+const isConflict = (kind: string | undefined, type: string | undefined): boolean =>
+  (kind === 'directory' && type === 'f') || (kind === 'file' && type === 'd')
+
+/** In check mode, a copy still finds the path that `conflicts` would have removed. */
+function afterRemoval(copy: Resource<PathState>, conflicts: Ref): Resource<PathState> {
+  const isReplaced = (current: Present<PathState> | Absent) => isConflict(copy.kind, stateOf(current)?.type[0])
+  return {
+    ...copy,
+    refuse: (current, will) =>
+      isReplaced(current) && will.change(conflicts) ? undefined : copy.refuse?.(current, will),
+    warnings(current, changes) {
+      return copy.warnings?.call(this, isReplaced(current) ? absent : current, changes) ?? []
     },
   }
 }
 
-/** Whether a pattern of `find -path` matches a name, or a folder above it. */
-const covers = (pattern: string, name: string): boolean =>
-  new RegExp(`^${pattern.replace(/[.+^${}()|\]]/g, '\\$&').replaceAll('*', '.*')}(/|$)`).test(name)
+type Part = 'conflicts' | 'extras'
 
-function checkPattern(pattern: string): string {
-  const name = typeof pattern === 'string' ? pattern.replace(/^\.\/|\/$/g, '') : ''
-  if (name.split('/').some(part => ['', '.', '..'].includes(part)))
-    throw new TypeError(`folder: keep takes paths within the folder, such as 'uploads', not ${JSON.stringify(pattern)}`)
-  return `./${name.replace(/[\\[?]/g, '\\$&')}`
+function removal(folder: Folder, part: Part): Resource<Removals> {
+  const { path } = folder
+  const script = listScript(folder)
+  const probeFor = (declarer?: Declarer): HostProbe<Removals> => ({
+    ...withPrerequisites(
+      {
+        of: 'host',
+        keys: [],
+        timeoutSeconds: 300,
+        script: () => script,
+        parse: output => (output ? present(findRemovals(folder, part, parseListing(path, output), declarer)) : absent),
+      },
+      [`trusted-path ${path}`, `writable ${path}`],
+    ),
+    // Both parts read one listing.
+    merge: script,
+  })
+  return {
+    kind: 'folder-pruned',
+    id: part === 'extras' ? path : `${path} (replaced paths)`,
+    probe: probeFor(),
+    probeFor,
+    diff: current => describeRemovals(path, part, stateOf(current)?.names ?? []),
+    refuse: (current, will) =>
+      findBlocker(path, stateOf(current)) ?? findMissingPrerequisite(path, current.lacks, will),
+    adviseOn: () => `Something else writes into ${path}. List its files in the option keep.`,
+    async apply(on, current) {
+      const stdin = Buffer.from(stateOf(current)?.names.join('\0') ?? '', 'latin1')
+      // A list that a lost connection has cut off may end in the name of another file.
+      const remove = sh`list=$(base64 -w 0); [ \${#list} = ${stdin.toString('base64').length} ]
+cd ${path}; echo "$list" | base64 -d | xargs -0r rm -df --`
+      await on.run(remove, { what: `prune ${path}`, stdin, timeoutSeconds: 1800 })
+    },
+  }
 }
 
-/** Prints the entries, with `+` before those to keep; then the folder's real path, and all mount points. */
-function listScript(path: string, patterns: readonly string[]): string {
-  const kept = patterns.flatMap(pattern => ['-path', pattern, '-prune', '-printf', '+%P\\0', '-o'])
+/** Prints the entries, each after its type; then the folder's real path, and all mount points. */
+function listScript({ path, patterns }: Folder): string {
+  // A kept folder may be huge, so its content is not listed.
+  const skips = patterns.flatMap(({ forFind }) => ['-path', forFind, '-prune', '-o'])
   return sh`[ -d ${path} ] && [ ! -L ${path} ] || exit 0
 cd ${path} || exit
-{ find . -mindepth 1 -xdev ${kept} -printf '-%P\0' && printf end; } | base64 -w 0
+{ find . -mindepth 1 -xdev -printf '%y%P\0' '(' ${skips} -true ')' && printf end; } | base64 -w 0
 echo; pwd -P; cut -d ' ' -f 5 /proc/self/mountinfo`
 }
 
-function describeRemovals(path: string, extras: Extras): readonly Change[] {
-  const detail = counted(extras.length, 'path')
-  const loses = [{ what: `what ${path} has beyond its source`, detail, consent: 'given' }] as const
-  return extras.map((name, index) => ({
+function parseListing(path: string, output: string): Listing {
+  const [listing = '', real = path, ...mounts] = output.split('\n')
+  const entries = Buffer.from(listing, 'base64').toString('latin1').split('\0')
+  if (entries.pop() !== 'end') throw new Error(`${path} could not be listed completely`)
+  return {
+    types: new Map(entries.map(entry => [entry.slice(1), entry.charAt(0)])),
+    mounts: namesBelow(real, mounts.map(unescapeMount)),
+  }
+}
+
+function findRemovals(folder: Folder, part: Part, { types, mounts }: Listing, declarer?: Declarer): Removals {
+  const { source, patterns } = folder
+  const all = [...types.keys()]
+  const conflicts = new Set(all.filter(name => isConflict(source.get(name), types.get(name))))
+  const candidates = all
+    .filter(name => !source.has(name) || conflicts.has(name))
+    .filter(name => part === (isBelowAny(name, conflicts) ? 'conflicts' : 'extras'))
+    .sort()
+    .reverse()
+  const matched = new Set(candidates.filter(name => covers(patterns, toText(name))))
+  const declared = matched.size < candidates.length ? listDeclared(folder, declarer) : []
+  const kept = new Set([...matched, ...mounts, ...declared])
+  const isUnused = ({ matches }: Pattern) => !all.some(name => matches(toText(name)))
+  const malformed = patterns.find(pattern => pattern.isMalformed && isUnused(pattern))?.text ?? null
+  if (part === 'conflicts')
+    return { names: candidates, kept: candidates.find(name => isBelowAny(name, kept)) ?? null, malformed }
+  const parents = new Set([...kept].flatMap(withParents))
+  return { names: candidates.filter(name => !parents.has(name) && !isBelowAny(name, kept)), kept: null, malformed }
+}
+
+/** A name counts as below itself. */
+const isBelowAny = (name: string, tops: ReadonlySet<string>): boolean => withParents(name).some(top => tops.has(top))
+
+/** The names that the playbook's other resources declare. Slow. */
+function listDeclared({ path, source }: Folder, declarer: Declarer | undefined): readonly string[] {
+  const isCopy = ({ id, kind, probe, hasBackup }: AnyResource) =>
+    namesBelow(path, [id]).some(name => source.has(name)) &&
+    (kind === 'file' ? !hasBackup : copiedDirectories.has(probe))
+  const declared = declarer?.listAll().map(({ resource }) => resource) ?? []
+  return namesBelow(path, declared.filter(resource => !isCopy(resource)).flatMap(pathsOf))
+}
+
+function findBlocker(path: string, removals: Removals | null): Failure | undefined {
+  if (removals?.malformed)
+    return {
+      code: 'playbook-invalid',
+      message: `Nothing in ${path} is removed, because the pattern ${removals.malformed} of keep is malformed`,
+      next: malformedAdvice,
+    }
+  if (!removals?.kept) return undefined
+  return {
+    code: 'path-occupied',
+    message: `${path}/${toText(removals.kept)} is in the way of the source, but prune must keep it`,
+    cause: 'the source has a file where the host has a directory, or the reverse',
+    next: 'Move it away on the host, or name the path of the source in the option exclude.',
+  }
+}
+
+function describeRemovals(path: string, part: Part, names: readonly string[]): readonly Change[] {
+  const what = `what ${path} has ${part === 'extras' ? 'beyond' : 'in the way of'} its source`
+  const loses = [{ what, detail: counted(names.length, 'path'), consent: 'given' }] as const
+  return names.map((name, index) => ({
     attribute: toText(name),
     before: 'present',
     after: null,

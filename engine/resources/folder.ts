@@ -3,11 +3,13 @@ import { closeSync, openSync, readdirSync, readFileSync, readlinkSync, readSync,
 import { join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { keepHeapSmall } from '../process/heap.mjs'
-import type { AnyResource, Resource } from '../resource/resource.ts'
+import type { Resource } from '../resource/resource.ts'
+import { addRoleWarning } from './call-site.ts'
 import { directory, symlink } from './directory.ts'
 import { fileOf, pathProbe } from './file.ts'
 import type { FilePart } from './file-part.ts'
-import { copiedDirectories, folderPruned } from './folder-pruned.ts'
+import { covers, malformedAdvice, type Pattern, parsePattern } from './folder-patterns.ts'
+import { copiedDirectories, withPruning } from './folder-pruned.ts'
 import { adaptToHost, type PreserveOption } from './host-defaults.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import type { PathState } from './path-state.ts'
@@ -15,7 +17,7 @@ import type { PathState } from './path-state.ts'
 export interface FolderOptions extends PreserveOption {
   /** Path on the host. */
   readonly path: string
-  /** The local folder: `new URL('./site/', import.meta.url)` or a path. */
+  /** The local folder: `new URL('./site/', import.meta.url)`, or a path relative to the working directory. */
   readonly from: URL | string
   /** Owner of everything in it: `user`, `user:group` or numbers. Default `root`. */
   readonly owner?: string | number
@@ -29,8 +31,13 @@ export interface FolderOptions extends PreserveOption {
    * is refused.
    */
   readonly prune?: boolean
-  /** Paths within the folder that `prune` leaves alone, such as `uploads`. `*` matches anything. */
+  /**
+   * Paths or [patterns](roles.md#folders) within the folder that `prune` leaves alone, such as `uploads`. A file that the
+   * local folder has too is still uploaded, with a warning.
+   */
   readonly keep?: readonly string[]
+  /** Paths or patterns within the folder that are neither uploaded nor pruned, such as `.env`. */
+  readonly exclude?: readonly string[]
 }
 
 /** A folder with only these is empty, like `dist` in a fresh clone. */
@@ -43,29 +50,47 @@ const timeoutSeconds = 300
  * Copies a local folder with its content, as a list of resources: `...folder({ path, from })`. Other files in the
  * host's directory stay, unless `prune` is set. Each file is in memory while it is sent: use `download` for large ones.
  */
-export function folder({ prune = false, keep = [], ...options }: FolderOptions): Resource<PathState>[] {
-  const copies = copyTree(options)
+export function folder({ prune = false, keep = [], exclude = [], ...options }: FolderOptions): Resource<PathState>[] {
+  const nameOf = (path: string) => path.slice(options.path.length + 1)
+  const excluded = exclude.map(parseExclusion)
+  const copies = copyTree(options, path => excluded.some(({ matches }) => matches(nameOf(path))))
   if (!prune) return copies
-  if (copies.every(({ kind, id }) => kind === 'directory' || placeholders.has(posix.basename(id)))) {
+  const files = copies.flatMap(({ kind, id }) =>
+    kind === 'directory' || placeholders.has(posix.basename(id)) ? [] : nameOf(id),
+  )
+  if (files.length === 0) {
     const error = new TypeError(
-      `folder: ${options.from} has no files, so prune would remove everything in ${options.path}`,
+      `folder: ${options.from} has no files${exclude.length > 0 ? ' that are not excluded' : ''}, so prune would remove everything in ${options.path}`,
     )
     const next = 'Check the path in from, and the build that fills it. To remove a directory, use directoryAbsent.'
     // As with a missing folder, a step that check mode has skipped may be the reason.
     throw Object.assign(error, { code: 'ENOENT', next })
   }
-  const paths = copies.map(({ id }) => id)
-  const pruned: AnyResource = folderPruned(options.path, paths, keep)
-  return [...copies, pruned]
+  const kept = keep.map(text => parsePattern('keep', text))
+  const overwritten = files.filter(name => covers(kept, name))
+  if (overwritten.length > 0) addRoleWarning(describeOverwritten(options.path, overwritten))
+  return withPruning(options.path, copies, [...kept, ...excluded])
 }
 
-function copyTree(options: FolderOptions): Resource<PathState>[] {
+function parseExclusion(text: string): Pattern {
+  const pattern = parsePattern('exclude', text)
+  if (!pattern.isMalformed) return pattern
+  throw Object.assign(new TypeError(`folder: the pattern ${text} of exclude is malformed`), { next: malformedAdvice })
+}
+
+function describeOverwritten(path: string, names: readonly string[]): string {
+  const list = names.slice(0, 3).join(', ') + (names.length > 3 ? ` and ${names.length - 3} more` : '')
+  return `the local folder overwrites ${list} in ${path}: keep only prevents removal. To leave the host's version alone, use exclude.`
+}
+
+function copyTree(options: FolderOptions, isExcluded: (remotePath: string) => boolean): Resource<PathState>[] {
   const { from, fileMode, mode, ...shared } = options
   const { path, owner = 'root' } = shared
   const source = from instanceof URL ? fileURLToPath(from) : from
   const entries = readdirSync(source, { withFileTypes: true })
     .sort((a, b) => (a.name < b.name ? -1 : 1))
     .map(entry => ({ entry, localPath: join(source, entry.name), remotePath: posix.join(path, entry.name) }))
+    .filter(({ remotePath }) => !isExcluded(remotePath))
   const files = entries.flatMap(({ entry, localPath, remotePath }) => {
     if (entry.isDirectory()) return []
     if (entry.isSymbolicLink()) return [symlink({ path: remotePath, target: readlinkSync(localPath) })]
@@ -83,7 +108,7 @@ function copyTree(options: FolderOptions): Resource<PathState>[] {
     )
   })
   const folders = entries.flatMap(({ entry, localPath, remotePath }) =>
-    entry.isDirectory() ? copyTree({ ...options, path: remotePath, from: localPath }) : [],
+    entry.isDirectory() ? copyTree({ ...options, path: remotePath, from: localPath }, isExcluded) : [],
   )
   const top = directory({ ...shared, ...(mode !== undefined && { mode }) })
   const probe = { ...pathProbe(path, ownerPair(owner)), timeoutSeconds }
