@@ -225,13 +225,17 @@ function throwIfConflicting(key: string, one: RoleResource, other: RoleResource)
   if (JSON.stringify(mine) === JSON.stringify(theirs)) return
   const who = one.role === other.role ? `The role ${one.role} wants` : `The roles ${one.role} and ${other.role} want`
   const changesDiffer = JSON.stringify(mine.changes) !== JSON.stringify(theirs.changes)
+  const isUnit = one.resource.kind === 'systemd-unit'
+  const starts = [mine, theirs].filter(({ changes }) => changes.some(({ attribute }) => attribute === 'running'))
   const describe = (role: string, { changes, wish }: ReturnType<typeof desiredStateOf>) => {
     const seen = changes.map(({ attribute, after }) => `${attribute} ${JSON.stringify(after)}`).join(', ')
-    return `${role}: ${changesDiffer || wish === undefined ? seen || 'not there' : JSON.stringify(wish)}`
+    return `${role}: ${changesDiffer || wish === undefined ? seen || (isUnit ? 'not started' : 'not there') : JSON.stringify(wish)}`
   }
   throw new PlaybookError(
     `${who} ${key} in two ways (${describe(one.role, mine)}; ${describe(other.role, theirs)})`,
-    'Give both the same options, or declare the resource only once.',
+    isUnit && starts.length === 1
+      ? 'Declare the unit only once. To stop it during a change, write around([change], { on: host, before: [stop], afterwards: [start] }).'
+      : 'Give both the same options, or declare the resource only once.',
     other.resource,
   )
 }
