@@ -118,7 +118,8 @@ async function readApp(
       .map(path => (existsSync(path) || isUrl(path) ? showSource(path) : path))
     findings.mistakes.push(...mistakes)
     findings.notes.unshift(`${counted(all.length, 'object')} from ${from.join(', ')}`)
-    findings.notes.push(...notes.map(({ place, message }) => `${place}: ${message}`))
+    for (const { place, message, isWarning } of notes)
+      findings[isWarning ? 'warnings' : 'notes'].push(`${place}: ${message}`)
     const objects = await addSecretsAndConfigMaps(omitObjects(all, entry, findings), entry, resolverIn(base), findings)
     const builds = await planBuilds({ name, entry, base }, objects, findings, progress)
     return { name, entry, findings, documents: objects, builds }

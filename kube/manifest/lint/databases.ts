@@ -1,6 +1,7 @@
 /** Where the common database images keep their data, and whether a workload preserves it. */
 
 import { errorIf } from '../../../engine/errors.ts'
+import type { AnyObject } from '../../api/objects.ts'
 import { normalizeImageName } from '../../images/dockerfile.ts'
 import type { Catalog, Declared } from '../catalog.ts'
 import { fieldAt } from '../read/parsed.ts'
@@ -50,7 +51,12 @@ const passwordSubstitute =
   /^(POSTGRES_HOST_AUTH_METHOD|(MYSQL|MARIADB)_(ALLOW_EMPTY|RANDOM)_\w+|\w+_PASSWORD_(FILE|HASH))$/
 
 /** Settings for which the image's start script exits, unless the data folder has a database already. */
-function findInvalidCredentials(image: string, container: Field, variables: ReadonlyMap<string, Field>) {
+function findInvalidCredentials(
+  image: string,
+  workload: AnyObject,
+  container: Field,
+  variables: ReadonlyMap<string, Field>,
+) {
   const user = variables.get('MYSQL_USER')
   if (/(^|\/)mysql(:|$)/.test(image) && user?.value === 'root')
     return {
@@ -67,8 +73,24 @@ function findInvalidCredentials(image: string, container: Field, variables: Read
   const mayHaveSubstitute =
     [...variables.keys()].some(name => passwordSubstitute.test(name)) ||
     valuesAt(container.value, 'envFrom.secretRef').length > 0
-  if (!field || !isEmpty || mayHaveSubstitute || !/postg|timescale|pgvector|mysql|mariadb/.test(image)) return undefined
-  return { path: field.path, reason: `with an empty ${name}`, next: 'Set a password, here and in the clients.' }
+  if (!isEmpty || mayHaveSubstitute || !/postg|timescale|pgvector|mysql|mariadb/.test(image)) return undefined
+  const next = 'Set a password, here and in the clients.'
+  if (field) return { path: field.path, reason: `with an empty ${name}`, next }
+  if (mayNeedNoPassword(workload, container, variables)) return undefined
+  const missing = /mysql|mariadb/.test(image) ? 'MYSQL_ROOT_PASSWORD' : 'POSTGRES_PASSWORD'
+  return { path: [...container.path, 'image'], reason: `without ${missing}`, next }
+}
+
+/** The container may be a client, get its data from an init container, or have variables that the files do not show. */
+function mayNeedNoPassword(workload: AnyObject, container: Field, variables: ReadonlyMap<string, Field>): boolean {
+  const [program = '-'] = stringsAt(container.value, 'args')
+  const readSources = new Set([...variables.values()].map(({ path }) => path.join()))
+  return (
+    !/^(-|(postgres|mysqld|mariadbd)$)/.test(program) ||
+    valuesAt(podSpecOf(workload), 'initContainers.volumeMounts').length > 0 ||
+    valuesAt(container.value, 'envFrom.prefix').length > 0 ||
+    fieldsAt([container], 'envFrom.configMapRef.name').some(({ path }) => !readSources.has(path.join()))
+  )
 }
 
 function* checkDatabase(catalog: Catalog, declared: Declared, container: Field): Iterable<Finding> {
@@ -96,7 +118,7 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
     }
   const invalidCredentials = fieldAt(container.value, ['command'])
     ? undefined
-    : findInvalidCredentials(image, container, variables)
+    : findInvalidCredentials(image, object, container, variables)
   if (invalidCredentials)
     yield {
       declared,

@@ -102,7 +102,11 @@ const postgres = (image: string, spec: object = recreate, env: readonly object[]
   deployment('db', {
     spec,
     pod: { volumes },
-    container: { image, env, volumeMounts: [{ name: 'data', mountPath: '/var/lib/postgresql/data' }] },
+    container: {
+      image,
+      env: [{ name: 'POSTGRES_PASSWORD', value: 'a' }, ...env],
+      volumeMounts: [{ name: 'data', mountPath: '/var/lib/postgresql/data' }],
+    },
   }),
   claim('data'),
   onNode('a'),
@@ -344,7 +348,16 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
       secret('a', { a: 'a' }),
     ],
   ],
-  ['MYSQL_USER=root', [databaseWith('mysql', { MYSQL_USER: 'root' })], [databaseWith('mysql', { MYSQL_USER: 'ana' })]],
+  [
+    'MYSQL_USER=root',
+    [databaseWith('mysql', { MYSQL_USER: 'root' })],
+    [databaseWith('mysql', { MYSQL_USER: 'ana', MYSQL_ROOT_PASSWORD: 'a' })],
+  ],
+  [
+    'without POSTGRES_PASSWORD',
+    [databaseWith('postgres:17', {})],
+    [databaseWith('postgres:17', { POSTGRES_PASSWORD_FILE: '/a' })],
+  ],
   [
     'a cloud volume (gcePersistentDisk)',
     cloudDisk,
@@ -372,6 +385,7 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
     [calls('10.98.7.7', 'DB_HOST')],
     [calls('10.98.7.7', 'DB_HOST'), serviceWith({ clusterIP: '10.98.7.7' })],
   ],
+  ['only Docker Desktop', [calls('postgresql://shop@host.docker.internal/shop')], [calls('http://db.internal')]],
   ['an address of minikube', [calls('http://192.168.49.2:30001')], [calls('http://192.168.1.2:30001')]],
   [
     'a placeholder',

@@ -123,6 +123,8 @@ function* findServiceLinks({ catalog, declared, container, variables }: Scope): 
 }
 
 const minikubeHost = /^(192\.168\.(49\.2|58\.2|(59|99)\.10\d)|host\.minikube\.internal)$/
+/** Only Docker Desktop resolves these. It may run the lab's hosts, so they are no certain error. */
+const dockerHost = /^(host|gateway)\.docker\.internal$/
 const placeholder = /^<.+>$|^(your|replace|change)[-_]?(me\b|.*(ip|host|address|url)$)/i
 
 const isInServiceRange = (host: string, { serviceSubnet, outsideNetworks }: Scope): boolean =>
@@ -135,6 +137,7 @@ const adviceOnForeignHost = "Write a Service's name if pods use it, or else the 
 /** Why a host is unreachable, as a phrase that follows "which is". */
 function explainUnreachable(host: string): string | undefined {
   if (minikubeHost.test(host)) return 'an address of minikube'
+  if (dockerHost.test(host)) return 'a name that only Docker Desktop resolves'
   return placeholder.test(host) ? 'a placeholder' : undefined
 }
 
@@ -147,12 +150,12 @@ function* findUnreachableAddresses(scope: Scope): Iterable<VariableFinding> {
     const { host, isDataStore } = address
     const finding = { cause: host, declared, path }
     const unreachableReason = explainUnreachable(host)
-    if (unreachableReason)
+    if (unreachableReason && !stringsAt(podSpecOf(declared.object), 'hostAliases.hostnames').includes(host))
       yield {
         ...finding,
         message: `${declared.id} has ${host} in ${variable}, which is ${unreachableReason}`,
         next: adviceOnForeignHost,
-        severity: errorIf(isDataStore),
+        severity: errorIf(isDataStore && !dockerHost.test(host)),
       }
     const api = apiServiceAddress(scope.serviceSubnet)
     if (!isInServiceRange(host, scope) || [api, dnsServiceAddress(scope.serviceSubnet)].includes(host)) continue

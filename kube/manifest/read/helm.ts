@@ -175,7 +175,7 @@ async function renderRelease({ program, scratch }: Helm, source: ChartSource, pl
     `--namespace=${namespace}`,
     `--kube-version=${source.kubernetesVersion ?? versions.kubernetes.version}`,
     `--api-versions=${builtInKinds.map(({ apiVersion, kind }) => `${apiVersion}/${kind}`).join(',')}`,
-    ...[...valuesFiles, valuesFile].map(file => `--values=${file}`),
+    ...[...valuesFiles, valuesFile].map(file => `--values=${toCsvField(file)}`),
   ]
   const parsed = await renderCharts(program, args, place, [scratch])
   // `helm install` creates the CRDs in crds/ before it renders, so templates find them in `.Capabilities`.
@@ -183,6 +183,9 @@ async function renderRelease({ program, scratch }: Helm, source: ChartSource, pl
   if (served.length === 0) return parsed
   return renderCharts(program, [...args, `--api-versions=${served.join(',')}`], place, [scratch])
 }
+
+/** Helm reads the value of `--values` as a line of CSV. */
+const toCsvField = (text: string): string => (/[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text)
 
 function apiVersionsOf({ object: { kind, spec } }: ParsedObject): readonly string[] {
   if (kind !== 'CustomResourceDefinition') return []

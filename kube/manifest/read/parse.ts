@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import { type Document, isNode, LineCounter } from 'yaml'
+import { type Document, isMap, isNode, LineCounter } from 'yaml'
 import type { Problem } from '../../../engine/errors.ts'
 import type { Failure, Json } from '../../../engine/report/events.ts'
 import type { AnyObject } from '../../api/objects.ts'
@@ -113,6 +113,7 @@ function readDocument(document: Document.Parsed, source: Source): ParsedManifest
     if (syntaxError) throw syntaxError
     const keepsText = (keys: readonly string[]) =>
       !(isBuiltInGroup(String(document.get('apiVersion'))) && isBooleanField(keys))
+    notes.push(...findMissingSeparators(document, source))
     const value = toJson(document.contents, { note, keepsText: source.system ? keepsText : undefined })
     if (source.isJsonStream && Array.isArray(value)) for (const [index, item] of value.entries()) collect(item, [index])
     else if (value !== null) collect(value, [])
@@ -121,6 +122,18 @@ function readDocument(document: Document.Parsed, source: Source): ParsedManifest
   }
   const cause = errors.length > 0 && findHiddenCause(source.text, document)
   return { objects, notes, mistakes: (cause ? [cause] : errors).map(error => toMistake(error, source)) }
+}
+
+/** Without `---` between two objects, the keys of the second replace those of the first, as they do for kubectl. */
+function findMissingSeparators({ contents }: Document.Parsed, { placeOf }: Source): readonly Note[] {
+  const pairsOf = (name: string) => (isMap(contents) ? contents.items.filter(({ key }) => String(key) === name) : [])
+  if (pairsOf('metadata').length < 2) return []
+  const kinds = pairsOf('kind')
+  return kinds.slice(1).map(({ key }, index) => ({
+    place: placeOf(Math.min(key.range[0], (pairsOf('apiVersion')[index + 1]?.key ?? key).range[0])),
+    message: `the ${kinds[index]?.value} above is not deployed, because this object replaces it. Put a line of --- between them`,
+    isWarning: true,
+  }))
 }
 
 /** Where a field is written; for one that is missing or comes from an alias, where its nearest parent is. */

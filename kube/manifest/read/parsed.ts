@@ -39,6 +39,7 @@ export interface ParsedObject {
 export interface Note {
   readonly place: string
   readonly message: string
+  readonly isWarning?: true
 }
 
 /** With any mistake the objects are incomplete: nothing may be applied or pruned from them. */
