@@ -15,7 +15,7 @@ test.each<[Files, string]>([
   [compose(service('env_file: $UP/.env')), '$UP/.env'],
   [compose(service('label_file: /teacher')), '/teacher'],
   [compose(service('build: ..')), 'names ..'],
-  [compose(service('build: { context: a, dockerfile: ../b }')), '../b'],
+  [compose(service('build: { context: a, dockerfile: ../../b }')), '../../b'],
   [compose(service('extends: { file: ../ana/compose.yaml, service: web }')), '../ana'],
   [compose(`x-a: &a { env_file: ../a }\n${service('<<: *a')}`), '../a'],
   [compose('services: { a/b: { build: { dockerfile: /teacher } } }'), '/teacher'],
@@ -63,6 +63,11 @@ test('looks into packed subcharts', () => {
 test('a submission keeps its values, but not its release and namespace', () => {
   const app = { release: 'shop', namespace: 'store', valuesFiles: './ana/dev.yaml' }
   expect(confineApps({ app }, '/work', '/work/ana')).toEqual({ app: { valuesFiles: '/work/ana/dev.yaml' } })
+})
+
+test('accepts a Dockerfile beside its context', () => {
+  const root = writeFolder(compose(service('build: { context: ./web, dockerfile: ../docker/Dockerfile }')))
+  expect(confineSources(root)).toEqual([])
 })
 
 test('accepts paths inside, and values that are no paths', () => {

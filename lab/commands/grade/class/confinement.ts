@@ -68,7 +68,8 @@ export function confineSources(root: string): readonly string[] {
   const included = new Set<string>()
   function check(file: string, format: Format, project = dirname(file)): void {
     const refuse = (why: string) => new NotGraded(`${relative(root, file)} ${why}`)
-    visitLeaves(readStrictly(file, refuse), (leaf, keys) => {
+    const documents = readStrictly(file, refuse)
+    visitLeaves(documents, (leaf, keys) => {
       // Go matches keys in any case. Each key stays one part of the field, even a service's name with a slash.
       const names = keys.filter(key => typeof key === 'string')
       const field = names
@@ -79,10 +80,10 @@ export function confineSources(root: string): readonly string[] {
       if (format.refused?.test(field)) throw refuse(`uses ${names.join('.')}, which could read any file`)
       const written = format.pathIn(field, String(leaf))
       if (written === undefined) return
-      const path = resolve(dirname(file), written)
-      // A Dockerfile is relative to its context, which another file may override.
-      const leavesContext = field.endsWith('/dockerfile') && written.split('/').includes('..')
-      if (notPlain.test(written) || leavesContext || !isInside(path, root))
+      // A Dockerfile is relative to its context. Another file may override that, so `readCompose` checks the result.
+      const context = field.endsWith('/dockerfile') && fieldAt(documents, [...keys.slice(0, -1), 'context'])
+      const path = resolve(dirname(file), String(context || '.'), written)
+      if (notPlain.test(written) || !isInside(path, root))
         throw refuse(`names ${written}, which is not a plain path inside the submission`)
       if (!format.includes?.test(field)) return
       // Paths would then be relative to another folder than that of their file.
