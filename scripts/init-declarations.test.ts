@@ -5,8 +5,10 @@ import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { parse } from 'yaml'
 import { needs } from '../engine/testing/needs.ts'
 import { useEmptyCache } from '../kube/manifest/read/testing/folder.ts'
-import { autoscaler, deployment, objectOf, service, textOf } from '../kube/manifest/testing/objects.ts'
-import { type Files, pod, writeProject } from '../lab/apps/testing/project.ts'
+import { autoscaler, deployment, objectOf, service, textOf, withMetadata } from '../kube/manifest/testing/objects.ts'
+import { findDeployments } from '../lab/apps/project.ts'
+import { type Files, manifest, pod, writeProject } from '../lab/apps/testing/project.ts'
+import { findGuesses } from '../lab/commands/grade/class/blame.ts'
 import { runInProcess } from '../lab/testing/in-process.ts'
 import { initProgram } from './init-program.ts'
 
@@ -86,6 +88,27 @@ cd chart && helm upgrade --install --timeout 5m mall . \\
     expect(text).toContain('# left out: --values ../../other.yaml, --set password\n')
   })
 
+  test('reads its values from a folder with a comma', async () => {
+    const files = Object.entries({ ...project, 'README.md': 'helm install mall ./chart -f chart/values-dev.yaml' })
+    const { plan } = await init(Object.fromEntries(files.map(([path, text]) => [`Muñoz, Ana/${path}`, text])))
+    expect(await plan()).toContain('ConfigMap default/mall-dev')
+  })
+
+  const withSubchart = (folder: string): Files => ({
+    'chart/Chart.yaml': `${project['chart/Chart.yaml']}\ndependencies: [{ name: part, version: 0.1.0, repository: "file://../${folder}" }]`,
+    [`${folder}/Chart.yaml`]: 'apiVersion: v2\nname: part\nversion: 0.1.0',
+  })
+
+  test.each<[string, Files]>([
+    ['a subchart beside it', withSubchart('part')],
+    ['a subchart in a folder of charts', withSubchart('charts/part')],
+    ['the tag of a built image', { 'deploy.sh': 'helm upgrade --install app ./chart --set image.tag=$TAG' }],
+  ])('is no guess for %s', async (_, files) => {
+    const chart = { 'chart/Chart.yaml': project['chart/Chart.yaml'], 'chart/templates/pod.yaml': pod('web:1') }
+    const { text, warnings } = await init({ ...chart, Dockerfile: 'FROM scratch', ...files })
+    expect(findGuesses(text, warnings)).toEqual({ choices: [], doubts: [] })
+  })
+
   test('follows Argo CD', async () => {
     const source = { path: 'chart', helm: { valueFiles: ['values-dev.yaml'] } }
     const spec = { source, destination: { namespace: 'store' } }
@@ -127,4 +150,52 @@ test('the plan names a program in another folder and an autoscaler without a req
     new Set(['web starts serve.py, but has that file at src/serve.py', 'default/web cannot scale on cpu']),
   )
   expect(output).toContain('Service ingress/ingress')
+})
+
+describe('folders with the names of environments', () => {
+  /** Each folder has these Deployments, in a namespace of its own. */
+  const projectOf = (folders: Readonly<Record<string, readonly string[]>>): Files =>
+    Object.fromEntries(
+      Object.entries(folders).map(([folder, names]) => {
+        const objects = names.length > 0 ? names.map(name => deployment(name)) : [service('web')]
+        const namespace = folder.replace('/', '-')
+        return [`k8s/${folder}/all.yaml`, textOf(objects.map(object => withMetadata(object, { namespace })))]
+      }),
+    )
+
+  test.each([
+    [{ dev: ['web'], prod: ['web'], qa: ['web'] }, ['dev', 'prod', 'qa']],
+    [{ 'shop-dev': ['web-dev', 'db'], 'shop-prod': ['web'] }, ['shop-dev', 'shop-prod']],
+    [{ common: ['db'], dev: ['web'], prod: ['web'] }, ['[common, dev]', '[common, prod]']],
+    [{ 'dev/a': ['a'], 'dev/b': ['b'], 'prod/a': ['a'], 'prod/b': ['b'] }, ['dev', 'prod']],
+    [{ 'a/dev': ['a'], 'a/prod': ['a'], 'b/dev': [], 'b/prod': [] }, ['[a/dev, b/dev]', '[a/prod, b/prod]']],
+    [{ dev: ['web', 'redis'], test: ['load', 'redis'] }, ['./k8s']],
+    [{ madrid: ['web'], devon: ['web'] }, ['./k8s']],
+  ])('%j give the choices %j', async (folders, choices) => {
+    const { text } = await init(projectOf(folders))
+    expect(text.replaceAll('./k8s/', '').match(/(?<=manifests: ).*/g)).toEqual(choices)
+  })
+
+  test('stay together in an entry that has only folder', () => {
+    const root = writeProject(projectOf({ dev: ['web'], prod: ['web'] }))
+    expect(findDeployments(root).choices).toEqual([{ manifests: [join(root, 'k8s')] }])
+  })
+})
+
+test('two tags with different build arguments get an entry each', async () => {
+  const { entry, warnings, plan } = await init({
+    'k8s/pod.yaml': pod('web:v1', 'web:v2'),
+    Dockerfile: 'FROM scratch\nARG COLOR=blue\nENV COLOR=$COLOR\n',
+    'README.md': 'docker build -t web:v1 --build-arg COLOR=blue .\ndocker build -t web:v2 --build-arg COLOR=green .',
+  })
+  expect(entry.images).toEqual({ 'web:v1': '.', 'web:v2': { context: '.', args: { COLOR: 'green' } } })
+  expect(warnings + (await plan())).not.toMatch(/guess|same built image/)
+})
+
+test('the end of the plan names a forgotten separator', async () => {
+  const { plan } = await init({
+    'k8s/web.yaml': manifest('Service', 'web') + pod('web').replace('---\n', ''),
+    Dockerfile: 'FROM scratch',
+  })
+  expect((await plan()).split('PLAY [').at(-1)).toContain('web.yaml:6:1: the Service above is not deployed')
 })

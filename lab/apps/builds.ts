@@ -239,7 +239,10 @@ function chooseDockerfile(key: string, files: readonly FoundDockerfile[], findin
 function checkUse(key: string, keys: readonly string[], containers: readonly Container[], findings: Findings): void {
   const images = [...new Set(containers.map(({ image }) => image))]
   const replaced = images.filter(image => keyFor(image, keys) === key)
-  if (replaced.length > 1) findings.warnings.push(`${replaced.join(' and ')} all become the same built image`)
+  if (replaced.length > 1)
+    findings.warnings.push(
+      `${replaced.join(' and ')} all become the same built image. If they should differ, give each tag its own entry under images`,
+    )
   if (replaced.length === 0)
     findings.warnings.push(
       `no container has the image ${key}; ${didYouMean(key, images.map(repositoryOf), 'the manifests have')}`,
@@ -261,7 +264,8 @@ function findDroppedOptions(
     const proposal = candidates.find(({ dockerfile }) => dockerfile === build.dockerfile)
     if (!proposal?.target && !proposal?.args) return []
     const dropped = [proposal.target ? `the target ${proposal.target}` : [], Object.keys(proposal.args ?? {})].flat()
-    const fix = formatImage(key, { ...proposal, context: build.folder }, base)
+    const isShared = [...proposals.keys()].some(other => other !== image && keyFor(other, Object.keys(builds)) === key)
+    const fix = formatImage(isShared ? image : key, { ...proposal, context: build.folder }, base)
     return `${showPath(proposal.declaredIn)}: ${image} is built without ${dropped.join(', ')}. Write images: { ${fix} }, or args: {} to silence this warning`
   })
 }

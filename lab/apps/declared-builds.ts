@@ -4,10 +4,11 @@
 
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
-import { parseArgs } from 'node:util'
+import { isDeepStrictEqual, parseArgs } from 'node:util'
 import { parseAllDocuments } from 'yaml'
 import { isFolder } from '../../kube/images/context.ts'
 import { fieldAt } from '../../kube/manifest/read/parsed.ts'
+import { repositoryOf } from '../../kube/systems/images.ts'
 import { isInside, listProjectFiles } from './project.ts'
 
 export interface DeclaredBuild {
@@ -28,14 +29,24 @@ export interface DeclaredBuild {
 
 /** `files` are those of the project, without hidden folders. */
 export function findDeclaredBuilds(root: string, files: readonly string[]): readonly DeclaredBuild[] {
+  const commands = findCommands(root, files, /\b(?:docker|podman)(?: buildx| image)? build/).flatMap(command =>
+    readBuildCommand(command, root),
+  )
+  // A README may name the folder for `docker build .` only in its prose.
+  const isVague = ({ dockerfile, context }: DeclaredBuild) => dirname(dockerfile) === root && context === root
   return [
     ...files.filter(file => /(compose|skaffold)[^/]*\.ya?ml$/.test(file)).flatMap(readCompose),
     ...listWorkflows(root).flatMap(file => readBuildActions(file, root)),
-    ...findCommands(root, files, /\b(?:docker|podman)(?: buildx| image)? build/).flatMap(command =>
-      readBuildCommand(command, root),
-    ),
+    ...commands.filter(build => !isVague(build) || commands.some(other => areVersions(build, other))),
   ]
 }
+
+/** Whether two tags of an image come from one Dockerfile with different options, as for a canary. */
+const areVersions = (one: DeclaredBuild, other: DeclaredBuild): boolean =>
+  one.dockerfile === other.dockerfile &&
+  one.image !== other.image &&
+  repositoryOf(one.image ?? '') === repositoryOf(other.image ?? '') &&
+  !isDeepStrictEqual([one.target, one.args], [other.target, other.args])
 
 const listWorkflows = (root: string): readonly string[] => listProjectFiles(join(root, '.github/workflows'))
 
@@ -191,11 +202,7 @@ function readBuildCommand({ file, folders, args, expanded }: Command, root: stri
     .map(folder => readIn(folder, parse(expanded)))
     .find(([build]) => build && existsSync(build.dockerfile))
   const proposals = (likeliest ?? []).map(build => ({ ...build, isProposal: true as const }))
-  // A README may name the folder for `docker build .` only in its prose.
-  return [
-    ...proposals.filter(({ dockerfile, context }) => dirname(dockerfile) !== root || context !== root),
-    ...readIn(root, written).filter(({ dockerfile }) => dirname(dockerfile) !== root),
-  ]
+  return [...proposals, ...readIn(root, written).filter(({ dockerfile }) => dirname(dockerfile) !== root)]
 }
 
 const maxHintBytes = 2 ** 20

@@ -17,6 +17,7 @@ import {
 import { limits, showPath } from '../../kube/manifest/read/parsed.ts'
 import { podSpecOf } from '../../kube/manifest/references.ts'
 import { containersIn } from '../../kube/systems/images.ts'
+import { type Environments, findEnvironments } from './environments.ts'
 
 export interface UnbuiltImage {
   readonly warning: string
@@ -79,8 +80,9 @@ export const forEnvironment = /overlay|\b(env|prod|stag|test|qa)/i
 export const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
 
 /**
- * The ways to deploy a project, the likeliest first. Charts, overlays of one base, and folders that define the same
- * object differently are alternatives. If the project has folders with usual names such as k8s, others are `skipped`.
+ * The ways to deploy a project, the likeliest first. Charts, overlays of one base, environments, and folders that define
+ * the same object differently are alternatives. If the project has folders with usual names such as k8s, others are
+ * `skipped`.
  *
  * An existing entry with only `folder` must keep deploying the same files, so newer rules apply only if `isNew`.
  */
@@ -96,10 +98,14 @@ export function findDeployments(
   const rank = (path: string) => (forLabs.test(relative(root, path)) ? 0 : 1)
   const variants = isNew ? pathsOf('plain').flatMap(listVariants) : []
   const plain = pathsOf('plain').filter(path => !variants.map(dirname).includes(path))
-  const folders = combine(plain, rank, path => define(ownFiles(path)))
+  const environments = findEnvironments(root, isNew ? [...plain, ...pathsOf('kustomization')] : [], path => [
+    ...definitionsIn(plain.includes(path) ? ownFiles(path) : manifestFilesIn(path)).values(),
+  ])
+  const folders = combine(plain, rank, environments, path => define(ownFiles(path)))
   const overlays = combine(
     pathsOf('kustomization'),
     rank,
+    environments,
     path => new Map([...define(manifestFilesIn(path)), ...findBases(path).map(base => [base, path] as const)]),
   )
   const hasEnvironments = overlays.flat().some(path => rank(path) === 0 || forEnvironment.test(relative(root, path)))
@@ -199,6 +205,7 @@ function withWorkloads(objects: ReadonlyMap<string, AnyObject>): Definitions {
 function combine(
   paths: readonly string[],
   rank: (path: string) => number,
+  { areAlternatives, nameOf }: Environments,
   define: (path: string) => Definitions,
 ): readonly (readonly string[])[] {
   if (paths.length === 1) return [paths]
@@ -209,8 +216,14 @@ function combine(
   for (const first of parts) {
     if (sets.some(set => set.has(first))) continue
     const set = new Set([first])
-    const nearest = parts.toSorted((one, other) => distance(first.path, one.path) - distance(first.path, other.path))
-    for (const part of nearest) if ([...set].every(({ defines }) => agree(defines, part.defines))) set.add(part)
+    const isOther = (path: string) => Number(nameOf(path) !== undefined && nameOf(path) !== nameOf(first.path))
+    const nearest = parts.toSorted(
+      (one, other) =>
+        isOther(one.path) - isOther(other.path) || distance(first.path, one.path) - distance(first.path, other.path),
+    )
+    for (const part of nearest)
+      if ([...set].every(({ path, defines }) => agree(defines, part.defines) && !areAlternatives(path, part.path)))
+        set.add(part)
     sets.push(set)
   }
   return sets.map(set => [...set].map(({ path }) => path).sort())

@@ -6,7 +6,7 @@ import type { ImageEntry } from '../../engine/inventory/app-entry.ts'
 import { isFolder } from '../../kube/images/context.ts'
 import { readAssignments, readDockerfile, readFrom } from '../../kube/images/dockerfile.ts'
 import { type Container, keyFor, repositoryOf } from '../../kube/systems/images.ts'
-import type { DeclaredBuild } from './declared-builds.ts'
+import { constantOf, type DeclaredBuild } from './declared-builds.ts'
 import {
   type BuildOptions,
   type FoundDockerfile,
@@ -90,7 +90,10 @@ function propose(root: string, file: FoundDockerfile, use: Container, isShared: 
   const usable = file.declared.filter(
     build => !forDevelopment.test(`${basename(build.file)} ${build.target}`) && (!isShared || fit(build) > 0),
   )
-  const best = usable.filter(build => usable.every(other => fit(other) <= fit(build)))
+  const best = preferSameTag(
+    usable.filter(build => usable.every(other => fit(other) <= fit(build))),
+    use,
+  )
   function optionsOf(declared?: DeclaredBuild): BuildOptions {
     const stage =
       declared?.target?.toLowerCase() ?? (isShared ? stages.findLast(name => matchesName(use, name)) : undefined)
@@ -116,6 +119,13 @@ function propose(root: string, file: FoundDockerfile, use: Container, isShared: 
         isVariant: file.isVariant,
       }
     })
+}
+
+/** If a build declares the container's tag, those of other tags do not count. One from a variable may be any tag. */
+function preferSameTag(builds: readonly DeclaredBuild[], use: Container): readonly DeclaredBuild[] {
+  const nameOf = (image = '') => basename(image).replace(/:latest$/, '')
+  const hasTag = ({ image }: DeclaredBuild) => nameOf(image) === nameOf(use.image)
+  return builds.some(hasTag) ? builds.filter(build => hasTag(build) || !constantOf(nameOf(build.image))) : builds
 }
 
 function intersect([first = {}, ...others]: readonly BuildOptions[]): BuildOptions {

@@ -11,6 +11,7 @@ import { isFolder } from '../../../kube/images/context.ts'
 import { matches } from '../../../kube/manifest/lint/selectors.ts'
 import { podLabelsOf } from '../../../kube/manifest/lint/services.ts'
 import { ignoredFolders, manifestFilesIn, readManifestFile } from '../../../kube/manifest/read/files.ts'
+import { findSubcharts } from '../../../kube/manifest/read/helm.ts'
 import { showPath, toParseFailure } from '../../../kube/manifest/read/parsed.ts'
 import { isDownloadFailure } from '../../../kube/manifest/read/renderers.ts'
 import { podSpecOf, valuesAt } from '../../../kube/manifest/references.ts'
@@ -76,7 +77,9 @@ export async function draftEntries(project: Project, base: string, fromCompose =
     warnings.push(
       `the manifests are a guess, because ${formatDeployment(deployment, base)} could not be read${describeFirst(mistakes)}. If that is the app, fix it, delete the inventory and run init again`,
     )
-  for (const path of skipped.filter(path => hasOnlyServiceOf(path, objects)))
+  const charts = listCharts(parts)
+  const leftOut = skipped.filter(path => !charts.has(path))
+  for (const path of leftOut.filter(path => hasOnlyServiceOf(path, objects)))
     warnings.push(
       `${formatPath(path, base)} is left out, although it has the only Service for some of these pods. If it is part of the app, add it to manifests`,
     )
@@ -97,9 +100,11 @@ export async function draftEntries(project: Project, base: string, fromCompose =
   )
   const alternatives = [
     ...choices
-      .filter(choice => !parts.some(part => part.deployment === choice))
+      .filter(
+        choice => !parts.some(part => part.deployment === choice) && !('chart' in choice && charts.has(choice.chart)),
+      )
       .map(other => `# or ${formatDeployment(other, base)}`),
-    ...skipped.map(path => `# left out: ${formatPath(path, base)}`),
+    ...leftOut.map(path => `# left out: ${formatPath(path, base)}`),
   ]
   const lines = parts.flatMap((part, index) => {
     const uses = part.objects.flatMap(imageUsesIn)
@@ -110,7 +115,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
       ...(parts.length === 1 || part.mistakes.length > 0 ? [`folder: ${formatPath(root, base)}`] : []),
       formatDeployment(part.deployment, base),
       ...(index === 0 ? alternatives : []),
-      ...formatInstall(part, base),
+      ...formatInstall(part, own.size > 0, base),
       ...formatDataSources(dataSources[index] ?? {}, base),
       ...(wantsNginx(part.objects) ? ['ingress: nginx'] : []),
       ...formatImages(groupByKey(own, uses), base, warnings),
@@ -125,11 +130,18 @@ export async function draftEntries(project: Project, base: string, fromCompose =
   }
 }
 
-function formatInstall({ install, mistakes, builds }: Candidate, base: string): readonly string[] {
+/** The folders of the chosen charts, and of all that they include. */
+function listCharts(parts: readonly Candidate[]): ReadonlySet<string> {
+  const charts = new Set(parts.flatMap(({ deployment }) => ('chart' in deployment ? deployment.chart : [])))
+  for (const chart of charts) for (const subchart of findSubcharts(chart)) charts.add(subchart)
+  return charts
+}
+
+function formatInstall({ install, mistakes }: Candidate, hasBuilds: boolean, base: string): readonly string[] {
   if (!install) return []
   const { fields, alternatives } = install
   // `up` sets the images that it builds.
-  const setsImages = mistakes.length === 0 && builds.length > 0
+  const setsImages = mistakes.length === 0 && hasBuilds
   const leftOut = install.leftOut.filter(flag => !(setsImages && /^--set .*image/i.test(flag)))
   return [
     ...(fields.release ? [`release: ${formatScalar(fields.release)}`] : []),
