@@ -6,7 +6,7 @@ import { command } from './command.ts'
 import { file, fileAbsent } from './file.ts'
 import { assertResourceContract, probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
-import { failureOf } from './testing/run-list.ts'
+import { failureOf, runList } from './testing/run-list.ts'
 import { waitFor } from './wait-for.ts'
 
 const root = usePrivateRoot()
@@ -26,6 +26,7 @@ test('a command returns what it has printed, in order and as a terminal shows it
   const list = file({ path: '/srv/list', content: 'one' })
   await list.apply(root().writer, absent)
   expect(await command({ id: 'print', run, freshAfter: [list] }).apply(root().writer, absent)).toBe(text)
+  await runList(root(), [command({ id: 'recorded', run, freshAfter: [] })])
   expect(await root().sh('find /var/lib/andamio/ran -perm /077')).toBe('')
   const failing = command({ id: 'fail', run: 'echo why; exit 3', creates: '/srv/never' }).apply(root().writer, absent)
   await expect(failing).rejects.toMatchObject({ failure: { stderr: ['why'] } })
