@@ -4,6 +4,7 @@ import { stringify } from 'yaml'
 import { AndamioError } from '../../engine/errors.ts'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import { absent, present, type Resource } from '../../engine/resource/resource.ts'
+import { runWhenUnlocked, throwIfAptFailed } from '../../engine/resources/apt-get.ts'
 import { asUser } from '../../engine/shell/as-user.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { apiPort, serverName } from '../../kube/api/cluster.ts'
@@ -49,6 +50,8 @@ export function toolsInstalled(
       for (const { name, install } of tools.filter(({ name }) => missing.includes(name)))
         await install(on).catch((error: Error) => {
           on.signal.throwIfAborted()
+          // A lock passes, so the next run must try again.
+          if (error instanceof AndamioError && error.failure.code === 'apt-locked') throw error
           causes.set(name, (error instanceof AndamioError && error.failure.stderr?.at(-1)) || error.message)
         })
       const skip = sh`mkdir -p "$(dirname ${skippedFile})"; { ${raw(listMissing)}; } | tee -a ${skippedFile}`
@@ -65,15 +68,14 @@ const hasPrograms = (...names: readonly string[]): string =>
  * Unlike `aptPackages`, gives up soon without a network: apt asks a silent DNS server again for every package. dpkg
  * itself is never interrupted.
  */
-function installPackages(on: HostShell, names: readonly string[]): Promise<string> {
-  const script = sh`export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
-export RES_OPTIONS='timeout:2 attempts:2'
-set -- -q -y -o Acquire::Retries=0 -o Acquire::EnableSrvRecords=false -o Acquire::http::Timeout=10 -o DPkg::Lock::Timeout=60
+async function installPackages(on: HostShell, names: readonly string[]): Promise<void> {
+  const script = sh`export RES_OPTIONS='timeout:2 attempts:2'
+set -- -q -y -o Acquire::Retries=0 -o Acquire::EnableSrvRecords=false -o Acquire::http::Timeout=10 -o DPkg::Lock::Timeout=0
 timeout 120 apt-get "$@" update || :
 set -- "$@" -o Dpkg::Options::=--force-confold --no-install-recommends --no-upgrade --no-remove install ${names}
-timeout 300 apt-get --download-only "$@"
-apt-get "$@"`
-  return on.run(script, { what: `install ${names.join(' ')}`, timeoutSeconds: 1800 })
+timeout 300 apt-get --download-only "$@" && apt-get "$@"`
+  const command = `apt-get install ${names.join(' ')}`
+  throwIfAptFailed(on, await runWhenUnlocked(on, script, command), command)
 }
 
 /** Writes a file unless the path is taken, even by a dangling link. */
