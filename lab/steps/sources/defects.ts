@@ -20,6 +20,13 @@ type Defect = (parts: LabParts, run: Run) => string | false
 const hasSystem = (run: Run, name: string): boolean =>
   systemsOf(run.view(sharedTarget)).some(({ system }) => system.name === name)
 
+/** Tags of the probe's image, for amd64 and arm64. */
+const probesUpTo060 = ['85177da6b7b08ca1', '73280b9229f554da']
+const probesUpTo070 = [...probesUpTo060, '8cb86875c532fb1b', 'e5abc69121071043']
+
+const hasProbe = ({ images }: LabParts, run: Run, tags: readonly string[]): boolean =>
+  Object.values(images).some(({ tag }) => tags.includes(tag)) && hasSystem(run, 'probe')
+
 const defects: readonly Defect[] = [
   ({ parts, release }, run) => {
     const hosts = run.lab.hosts.filter(({ size }) => Number(size.cpus) > 1).map(({ name }) => name)
@@ -31,10 +38,12 @@ const defects: readonly Defect[] = [
     return `The kernel of ${hosts.join(', ')} can lose writes to memory-mapped files, such as those of a database.`
   },
   // 0.6.0 gave the corrected image the same tags.
-  ({ images }, run) =>
-    Object.values(images).some(({ tag }) => ['85177da6b7b08ca1', '73280b9229f554da'].includes(tag)) &&
-    hasSystem(run, 'probe') &&
+  (parts, run) =>
+    hasProbe(parts, run, probesUpTo060) &&
     "If its image was built before 0.6.0, the probe lets its clients fill the storage host's disk.",
+  (parts, run) =>
+    hasProbe(parts, run, probesUpTo070) &&
+    "The probe accepts any Host header, so a web page could use it to read and write the export's top folder.",
   ({ source, versions }, { lab }) =>
     source === 'mirror' &&
     versions.flannel === '0.28.4' &&
