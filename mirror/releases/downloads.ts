@@ -82,10 +82,8 @@ function warn(emit: Emit, problem: string, failures: readonly Unavailable[]): vo
 
 /** For `BuildOptions`; undefined without a terminal. A first run is often left alone, so no answer counts as no. */
 export function createRetryOffer(signal: AbortSignal, seconds = 60): BuildOptions['offerRetry'] {
-  if (!process.stdin.isTTY) return undefined
-  let isDeclined = false
+  if (!process.stdin.isTTY || !process.stderr.isTTY) return undefined
   return async problem => {
-    if (isDeclined) return false
     const deadline = withTimeout(signal, seconds * 1000)
     const question = `${problem}\nCompiling takes much longer, and starts in ${seconds} s. Try the download again? (YES/no) `
     const answer = await promptUser(question, deadline).catch((error: unknown) => {
@@ -93,8 +91,7 @@ export function createRetryOffer(signal: AbortSignal, seconds = 60): BuildOption
       process.stderr.write('no\n')
       return 'no'
     })
-    isDeclined = /^n/i.test(answer.trim())
-    return !isDeclined
+    return !/^n/i.test(answer.trim())
   }
 }
 

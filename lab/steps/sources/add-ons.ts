@@ -3,7 +3,7 @@ import { cacheFolder } from '../../../engine/play/folders.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { readJson } from '../../../engine/state/atomic.ts'
-import type { ImageContext } from '../../../kube/images/context.ts'
+import { type ImageContext, imageContext } from '../../../kube/images/context.ts'
 import { releasedBuildOf } from '../../../kube/images/released.ts'
 import { imageId } from '../../../kube/lab-versions.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
@@ -54,8 +54,15 @@ export function listAddOnDownloads(run: Run): readonly AddOn[] {
   })
 }
 
+/** A failure is worth a question only if it makes this machine build an image. */
+export async function provideAddOns(run: Run, options: BuildOptions): Promise<void> {
+  const wanted = listAddOnDownloads(run)
+  const hasFallbacks = wanted.every(({ image }) => imageCacheOf('mirror').has(imageContext(image, 'linux/amd64')))
+  await downloadAddOns(wanted, hasFallbacks ? { ...options, offerRetry: undefined } : options)
+}
+
 /** An archive gets the builds that an update would give to the exporter's lab. */
 export async function downloadAddOnsToExport(run: Run, options: BuildOptions): Promise<void> {
   partsOfRun(run).isUpdate = true
-  await downloadAddOns(listAddOnDownloads(run), options)
+  await provideAddOns(run, options)
 }

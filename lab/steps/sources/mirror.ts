@@ -41,7 +41,7 @@ import { kernel } from '../../../mirror/kernel.ts'
 import { restoreKeptParts } from '../../../mirror/lab-links.ts'
 import { partFolder } from '../../../mirror/lab-parts.ts'
 import { expectedSeconds, expectedTime, interruptHint } from '../../../mirror/progress.ts'
-import { addOnOf, addReleasedProgram, downloadAddOns, isDownloaded } from '../../../mirror/releases/add-ons.ts'
+import { addOnOf, addReleasedProgram, isDownloaded } from '../../../mirror/releases/add-ons.ts'
 import { createRetryOffer } from '../../../mirror/releases/downloads.ts'
 import {
   describeOrigins,
@@ -55,7 +55,7 @@ import { folderOf } from '../../../mirror/step-key.ts'
 import { everyStep, mirrorSteps } from '../../../mirror/steps.ts'
 import { allImages, buildsInLab, imagesForLab, withRecordedTag } from '../../../roles/images/role.ts'
 import { servesGatewayApi } from '../../../systems/ingress/system.ts'
-import { chooseBuild, listAddOnDownloads } from './add-ons.ts'
+import { chooseBuild, listAddOnDownloads, provideAddOns } from './add-ons.ts'
 import { chooseHypervisor, withLabKernel } from './hypervisor.ts'
 import { imageCacheOf, partsOfRun, recordParts, useParts } from './parts.ts'
 import { type PartsPlan, planFallback, planParts, type Wanted } from './parts-plan.ts'
@@ -350,7 +350,7 @@ function mirrorResource(
     useParts(run, plan.record)
   }
   async function build(): Promise<void> {
-    await downloadAddOns(listAddOnDownloads(run), options)
+    await provideAddOns(run, options)
     follow(await planMirror(run))
     const imageSeconds = planImages(run).coldSeconds
     const compiled = await buildMirror({ ...options, imageSeconds }, [
