@@ -7,7 +7,7 @@ export const proxyModes = ['iptables', 'nftables', 'ipvs']
 
 export const addons = defineRole({
   name: 'addons',
-  summary: 'Restores kube-proxy and CoreDNS if they are missing or disabled.',
+  summary: 'Keeps kube-proxy and CoreDNS running.',
   vars: {
     /** How kube-proxy routes Services: iptables, nftables or ipvs. */
     proxyMode: 'iptables',

@@ -17,8 +17,7 @@ const knownGroups = ['control-plane', 'storage', 'registry']
 
 export const base = defineRole({
   name: 'base',
-  summary:
-    'Checks the requirements of a host, and sets its name, /etc/hosts, time synchronisation and the kernel settings for pods.',
+  summary: 'Checks the host, and sets its name, clock and kernel settings.',
   vars: {
     /** Minimum size of the file system that holds /var, for images and the data of pods. */
     minDiskGiB: 10,

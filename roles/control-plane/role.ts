@@ -26,7 +26,7 @@ import { encryptionKeyOf, name, settingsOf, type Vars, vars } from './vars.ts'
 
 export const controlPlane = defineRole({
   name,
-  summary: 'Creates a Kubernetes cluster with kubeadm, and keeps each control plane as the inventory says.',
+  summary: 'Creates the cluster with kubeadm init, and maintains its settings.',
   vars,
   resources: (given, view) => {
     const resources = listResources(given, view)

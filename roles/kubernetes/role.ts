@@ -13,7 +13,7 @@ import { minorOf } from '../../kube/versions.ts'
 
 export const kubernetes = defineRole({
   ...kubernetesVars,
-  summary: "Installs kubeadm, kubelet and kubectl, and keeps apt's upgrades from touching them.",
+  summary: 'Installs kubeadm, kubelet and kubectl, and holds their version.',
   sources: (_, view) => {
     const origin = sourceOf(view).map(source => source.kubernetes)
     return [

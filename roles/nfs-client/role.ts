@@ -3,7 +3,7 @@ import { aptPackages } from '../../engine/resources/apt-packages.ts'
 
 export const nfsClient = defineRole({
   name: 'nfs-client',
-  summary: 'Lets a node mount shared volumes for its pods.',
+  summary: 'Installs nfs-common, for shared volumes.',
   vars: {
     /** Also volumes of iSCSI targets. The lab has none. */
     iscsi: false,

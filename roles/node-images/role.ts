@@ -4,7 +4,7 @@ import { clusterImages, kubernetesImage } from '../../kube/source.ts'
 
 export const nodeImages = defineRole({
   name: 'node-images',
-  summary: 'Pulls the images that every node runs before it joins, so that joining does not wait for them.',
+  summary: 'Pulls the images that every node runs.',
   vars: {},
   resources(_, view) {
     const { pause, flannelCniPlugin, flannel } = clusterImages(view)

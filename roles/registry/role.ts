@@ -13,7 +13,7 @@ const secret = { mode: '0640', owner: 'root:docker-registry' }
 
 export const registry = defineRole({
   name: 'registry',
-  summary: "Runs the lab's own image registry: pulling is open to the lab, pushing takes a password, both over TLS.",
+  summary: "Runs the lab's own image registry, over TLS.",
   vars: { folder: '/var/lib/docker-registry' },
   resources: ({ folder }, view) => {
     const identity = view.lab.fact(registryFact)

@@ -10,7 +10,7 @@ import { kubelet, labelsAndTaintsOf } from '../kubelet/role.ts'
 
 export const worker = defineRole({
   name: 'worker',
-  summary: 'Joins a host to the cluster, and waits until its node is ready and its pods are connected.',
+  summary: 'Runs kubeadm join, and waits until the node is ready.',
   needs: [controlPlaneGroup],
   vars: {},
   resources: (_, view) =>
