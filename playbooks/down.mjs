@@ -17,9 +17,10 @@ await command('down', {
     '--uninstall   with provider: static',
   ],
   exits: [0, 2, 3, 64, 65, 69, 70, 75, 130],
-  steps: ({ confirmDown, internal }, { extra }) => [
+  steps: ({ confirmDown, explainUnknowns, internal }, { extra }) => [
     ...(extra.uninstall ? [internal.uninstall()] : [confirmDown(), internal.noSupply(), internal.noHosts()]),
     internal.noClients(),
     internal.forgetLab({ hostsStay: extra.uninstall === true }),
+    explainUnknowns(),
   ],
 })

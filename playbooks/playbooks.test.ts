@@ -42,10 +42,10 @@ it('a check reports insufficient memory on this machine, and missing user data',
     const groups = 'groups: { cluster: { children: [control-plane] } }'
     const text = `lab: large-${process.pid}\nprovider: local\nhosts: { cp: { groups: [control-plane, storage, registry], cpus: 1, ${host} } }\n${groups}`
     await writeFile(inventory, text)
-    return bare('up', '--check', '--inventory', inventory)
+    return bare('up', '--check', '--verbose', '--inventory', inventory)
   }
   const [large, unread] = [await up('memory: 9999G'), await up('memory: 1G, image: cloud, userData: gone.yaml')]
-  const message = /would fail immediately\. This machine has no room for the lab's hosts: memory: [^.]*\./
+  const message = /BLOCKED .* This machine has no room for the lab's hosts: memory: [^.]*\./
   expect([large.exit, large.stdout.replaceAll(/\s+/g, ' ')]).toEqual([2, expect.stringMatching(message)])
   expect(large.stdout).toContain('kubeadm-init cp')
   expect([unread.exit, unread.stdout]).toEqual([64, expect.stringContaining('user-data-unreadable')])

@@ -15,6 +15,7 @@ await command('stop', {
     internal.askToStopNodes(),
     internal.pauseForward(),
     internal.stopHosts({ last: 'storage' }),
+    internal.updateTerminals(),
     internal.noSupply(),
   ],
 })

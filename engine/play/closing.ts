@@ -40,10 +40,16 @@ export function resolveWarning(run: Sender, key: string, repair: string): void {
   send(run, 'info', repair, { kind: 'resolved', key })
 }
 
+/** Several steps may meet the same blocker. */
+const reportedBlockers = new WeakMap<Sender, Set<string>>()
+
 /** In check mode: reports a failure that would stop the real run at its start. The exit status stays that of the plan. */
 export function reportBlocker(run: Sender, failure: Failure, rank = 0): void {
   const { message, cause, next } = failure
   const problem = [message, cause].flatMap(part => part?.replace(/\.$/, '') ?? []).join(': ')
+  const reported = reportedBlockers.get(run) ?? new Set<string>()
+  if (reported.has(problem)) return
+  reportedBlockers.set(run, reported.add(problem))
   const advice = next === undefined ? '' : `${next.includes('\n') ? '\nNext:\n' : ' '}${next}`
   const text = `Without --check the run would fail immediately. ${problem.replace(/(?<![?!])$/, '.')}${advice}`
   send(run, 'warning', text, { kind: 'blocker', key: problem, rank, failure })

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import { type AndamioError, usageError } from '../errors.ts'
+import { labelLab } from '../report/text.ts'
 import { sh } from '../shell/sh.ts'
 import { listStateFiles } from './forget-lab.ts'
 import { isYes, promptUser } from './prompt.ts'
@@ -30,7 +31,7 @@ export async function hasLabToRemove(run: Run): Promise<boolean> {
   run.emit({
     type: 'notice',
     level: 'info',
-    text: `There is no lab ${run.lab.name} on this machine.`,
+    text: `There is no ${labelLab(run.lab.name)} on this machine.`,
     data: { noLab: true },
   })
   return false

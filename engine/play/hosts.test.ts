@@ -67,8 +67,12 @@ test('check mode reports predicted errors of the hosts beside its plan, and what
   const full = {
     findBlockers: async () => [{ code: 'no-room', message: 'no room', cause: 'all is full', next: 'Free some.' }],
   }
-  expect((await look(full)).slice(-2)).toMatchObject([
-    { type: 'notice', text: 'Without --check the run would fail immediately. no room: all is full. Free some.' },
+  expect((await look(full)).filter(({ type }) => type === 'notice' || type === 'run.end')).toMatchObject([
+    {
+      type: 'notice',
+      closing: true,
+      text: 'Without --check the run would fail immediately. no room: all is full. Free some.',
+    },
     { type: 'run.end', exit: 0 },
   ])
   expect((await look({ ...full, preflight: async () => undefined }, false)).at(-1)).toMatchObject({

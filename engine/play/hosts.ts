@@ -3,9 +3,11 @@ import pLimit from 'p-limit'
 import { AndamioError, usageError } from '../errors.ts'
 import { adviseRestore, commandFor } from '../inventory/command-for.ts'
 import type { ProviderPlan } from '../provider/provider.ts'
-import type { Failure, HostLoss } from '../report/events.ts'
+import type { HostLoss } from '../report/events.ts'
+import { formatNameRanges } from '../report/text.ts'
 import type { AnyResource } from '../resource/resource.ts'
 import { labLayout } from '../state/layout.ts'
+import { conclude, reportBlocker, suggest } from './closing.ts'
 import { playList } from './play-roles.ts'
 import type { Run } from './run.ts'
 import { hasHosts } from './run-parts.ts'
@@ -26,7 +28,7 @@ export function hosts(): Step {
       const blockers = (await run.provider.findBlockers?.()) ?? []
       if (blockers[0] && !run.options.check) throw new AndamioError(blockers[0])
       // The plan is valid even if this machine cannot apply it, so only warn. A real run meets these before any other.
-      run.reminders.unshift(...blockers.map(describeBlocker))
+      for (const blocker of blockers) reportBlocker(run, blocker, -1)
       for (const text of (await run.provider.unappliedDifferences?.()) ?? []) run.remind(text)
       const { shared, hosts } = run.provider.create()
       const hostPlans = filterPlans(hosts, host => run.takesPart(host))
@@ -69,7 +71,7 @@ export async function throwIfBlocked(run: Run): Promise<void> {
 async function applyFirstLogin(run: Run, hosts: readonly string[]): Promise<void> {
   const { firstLogin } = run.provider
   if (!firstLogin) return
-  const title = 'Take the hosts over'
+  const title = 'Secure the new hosts'
   const limit = pLimit(run.options.forks)
   const play = (host: string) =>
     limit(() =>
@@ -103,7 +105,7 @@ export function stopHosts({ last, isRestart }: { readonly last?: string; readonl
           stopIfFailed(run)
         }
       })
-      if (!run.options.check && !isRestart) reportStopped(run)
+      if (!isRestart && !run.options.traits?.buildsLab) reportStopped(run)
     },
   })
 }
@@ -111,13 +113,18 @@ export function stopHosts({ last, isRestart }: { readonly last?: string; readonl
 const stopping = { is: 'unknown', why: 'it is shutting down' } as const
 
 function reportStopped(run: Run): void {
-  const { provider, lab, emit } = run
-  const cost = provider.billableLeftovers?.()
-  if (cost) emit({ type: 'notice', level: 'info', ...cost })
-  const text = hasHosts(run)
-    ? `${run.isPartial ? 'The disks are' : 'All data is'} kept. To start again: ${commandFor(lab, 'up')}`
-    : `The lab ${lab.name} has no hosts at ${provider.name}. If you meant another lab, give its --inventory.`
-  emit({ type: 'notice', level: 'info', text })
+  const { provider, lab, emit, options } = run
+  const cost = !options.check && provider.billableLeftovers?.()
+  if (cost) emit({ type: 'notice', level: 'info', ...cost, closing: true })
+  if (!hasHosts(run)) {
+    conclude(run, `the lab "${lab.name}" has no hosts at ${provider.name}; for another lab, give its --inventory`)
+    return
+  }
+  const subject = run.isPartial ? formatNameRanges(lab.selected) : `the lab "${lab.name}"`
+  const isPlural = run.isPartial && lab.selected.length > 1
+  const verb = options.check ? 'would be' : isPlural ? 'are' : 'is'
+  conclude(run, `${subject} ${verb} stopped; ${run.isPartial ? 'the disks are' : 'all data is'} kept`)
+  if (!options.check) suggest(run, commandFor(lab, 'up'), 'to start again')
 }
 
 const cannotStop = ({ provider, lab }: Run): AndamioError =>
@@ -207,17 +214,6 @@ export async function removeRetired(run: Run, title: string): Promise<void> {
   const hostPlans = filterPlans(hosts, host => retired.has(host))
   await runProviderPlay(run, title, [...retired], () => removePerHost(run, title, hostPlans, last))
 }
-
-const blockerPrefix = 'Without --check the run would fail immediately.'
-
-/** Each reminder once, and at the very end those that `describeBlocker` made. */
-export const orderReminders = (reminders: readonly string[]): readonly string[] =>
-  [...new Set(reminders)].sort((a, b) => Number(a.startsWith(blockerPrefix)) - Number(b.startsWith(blockerPrefix)))
-
-/** The warning in check mode for a failure that would stop the real run at its start. */
-export const describeBlocker = ({ message, cause, next }: Failure): string =>
-  `${blockerPrefix} ${message.replace(/\.$/, '')}${cause === undefined ? '' : `: ${cause}`}.` +
-  `${next === undefined ? '' : `${next.includes('\n') ? '\nNext:\n' : ' '}${next}`}`
 
 type HostPlans = ProviderPlan['hosts']
 

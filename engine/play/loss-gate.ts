@@ -4,6 +4,8 @@ import pLimit from 'p-limit'
 import { usageError } from '../errors.ts'
 import { commandFor } from '../inventory/command-for.ts'
 import type { Failure, HostLoss, NewestBackup } from '../report/events.ts'
+import { joinHosts } from '../report/text.ts'
+import { reportBlocker } from './closing.ts'
 import { isYes, promptUser } from './prompt.ts'
 import type { RunCore } from './run-parts.ts'
 
@@ -30,7 +32,7 @@ export interface ConsentPrompt {
 /** While this file exists the lab is protected, whichever inventory a command is given. */
 export const protectionFile = (stateFolder: string): string => join(stateFolder, 'protected')
 
-type GatedRun = Pick<RunCore, 'options' | 'lab' | 'stateFolder' | 'emit' | 'signal'> & { remind(text: string): void }
+type GatedRun = Pick<RunCore, 'options' | 'lab' | 'stateFolder' | 'emit' | 'signal'>
 
 /** Reports every data loss of a run before it happens, and gets the user's consent. */
 export class LossGate {
@@ -64,12 +66,12 @@ export class LossGate {
       for (const key of this.#accepted) pending.delete(key)
       if (pending.size === 0) return
       if (this.#refusal) throw this.#refusal
-      await this.#decide([...pending.values()], question).catch((error: unknown) => {
+      const wasAsked = await this.#decide([...pending.values()], question).catch((error: unknown) => {
         this.#refusal = error
         throw error
       })
       for (const key of pending.keys()) this.#accepted.add(key)
-      await this.#report([...pending.values()])
+      await this.#report([...pending.values()], wasAsked)
     })
   }
 
@@ -77,7 +79,8 @@ export class LossGate {
     return this.#backups()?.newest(losses.map(({ host }) => host))
   }
 
-  async #decide(losses: readonly HostLoss[], question: ConsentPrompt): Promise<void> {
+  /** Returns whether the user was asked. */
+  async #decide(losses: readonly HostLoss[], question: ConsentPrompt): Promise<boolean> {
     const { options, lab, stateFolder } = this.#run
     const isLifted = this.storesProtection && lab.protect === false
     const isProtected = lab.protect || (!isLifted && existsSync(protectionFile(stateFolder)))
@@ -85,13 +88,15 @@ export class LossGate {
       const rerun = this.storesProtection ? 'this command again.' : commandFor(lab, 'up')
       const failure = labProtected(this.#run, losses, question, rerun)
       if (!options.check) throw usageError(failure)
-      if (this.#accepted.size === 0) this.#run.remind(`${failure.message}: without --check, this is refused.`)
+      // The plan lists the losses itself.
+      const { cause: _, ...blocker } = failure
+      if (this.#accepted.size === 0) reportBlocker(this.#run, blocker)
     }
     const unpermitted = options.check ? [] : losses.filter(loss => !this.#isPermitted(loss))
-    if (unpermitted.length === 0) return
-    if (process.stdin.isTTY) return this.#ask(losses, question)
+    if (unpermitted.length === 0) return false
+    if (process.stdin.isTTY) return this.#ask(losses, question).then(() => true)
     const flags = new Set(unpermitted.filter(({ consent }) => consent !== 'none').map(flagFor))
-    if (flags.size === 0) return
+    if (flags.size === 0) return false
     throw usageError({
       code: 'cannot-ask',
       message: 'This destroys data, and there is no terminal to ask on',
@@ -133,13 +138,20 @@ export class LossGate {
     })
   }
 
-  async #report(losses: readonly HostLoss[]): Promise<void> {
+  async #report(losses: readonly HostLoss[], confirmed: boolean): Promise<void> {
     const { options, emit } = this.#run
     const newestBackup = await this.newestBackup(losses)
     for (const loss of losses) {
       const verb = options.check ? 'Would destroy' : 'Destroying'
       const text = `${loss.risk ? 'May destroy' : verb} on ${describeLoss(loss)}`
-      emit({ type: 'notice', level: 'warning', text, loss, ...(newestBackup && { newestBackup }) })
+      emit({
+        type: 'notice',
+        level: 'warning',
+        text,
+        loss,
+        ...(newestBackup && { newestBackup }),
+        ...(confirmed && { confirmed }),
+      })
     }
   }
 }
@@ -155,7 +167,7 @@ const listLosses = (losses: readonly HostLoss[], { reason }: ConsentPrompt, newe
   lines(
     reason,
     'This would destroy:',
-    ...losses.map(loss => `  ${describeLoss(loss)}`),
+    ...joinHosts(losses, ({ what, detail }) => `${what}\0${detail}`).map(loss => `  ${describeLoss(loss)}`),
     newest && `Newest backup: ${newest.summary}.`,
   )
 

@@ -9,7 +9,7 @@ import type { Emit, Event, Failure, HostCount, Reporter, RunEnd } from '../repor
 import { redactKeepingControls } from '../shell/redact.ts'
 import { cacheFolder, stateFolder } from './folders.ts'
 import type { FoldRule } from './folds.ts'
-import { orderReminders, sharedTarget } from './hosts.ts'
+import { sharedTarget } from './hosts.ts'
 import { type InterruptSources, type Interrupts, listenForInterrupts } from './interrupts.ts'
 import { describeHolder, findLockHolder, type Holder, type LabLock, lockLab, throwIfLocked } from './lab-lock.ts'
 import { Run } from './run.ts'
@@ -227,6 +227,7 @@ class Execution {
     this.#watchdog.stop()
     const exit = this.#hasLostHost ? exitCode.unreachable : result
     await this.#run?.lease?.release()
+    if (failure) this.#run?.reportedFailures.push(failure)
     this.#remind(exit)
     if (this.#run && broken.includes(exit)) await this.#playbook.adviseRecovery?.(this.#run).catch(() => undefined)
     await this.#run?.close()
@@ -243,6 +244,7 @@ class Execution {
     const stamped = redactEvent({ at: new Date().toISOString(), ...event } as Event)
     this.#inProgress.on(stamped)
     this.#watchdog.on(stamped)
+    if ('failure' in stamped && stamped.failure) this.#run?.reportedFailures.push(stamped.failure)
     this.#hasBegun ||= makesResumable(stamped)
     if (isChange(stamped) && this.#lock && this.#playbook.build && this.#run)
       recordUnfinishedRun(this.#run.stateFolder, this.#playbook.build)
@@ -299,7 +301,7 @@ class Execution {
     const expiry = run.provider.expiryWarning?.()
     const hasEndedEarly = !run.options.check && exit !== exitCode.done
     const reminders = [
-      ...orderReminders([...run.reminders, ...(expiry ? [expiry] : [])]).map(text => ({ text })),
+      ...[...new Set([...run.reminders, ...(expiry ? [expiry] : [])])].map(text => ({ text })),
       ...(hasEndedEarly ? run.earlyExitReminders.flatMap(describe => describe() ?? []) : []),
     ]
     for (const reminder of reminders) this.#emit({ type: 'notice', level: 'warning', ...reminder, closing: true })

@@ -2,7 +2,7 @@ import type { Connection, UploadEntry } from '../connection/connection.ts'
 import { AndamioError, type ExitCode, exitCode } from '../errors.ts'
 import type { LabHosts } from '../inventory/lab.ts'
 import type { Description, Found, Provider } from '../provider/provider.ts'
-import type { Emit, HostCount, HostLoss, Json, Outcome } from '../report/events.ts'
+import type { Emit, Failure, HostCount, HostLoss, Json, Outcome } from '../report/events.ts'
 import { roleFacts } from '../resource/facts.ts'
 import type { HostFacts, HostWriter } from '../resource/host.ts'
 import { queryHost } from '../resource/host-query.ts'
@@ -64,6 +64,8 @@ export class Run implements RunCore {
   readonly reminders: string[] = []
   /** Reminders for a run that ends early; evaluated only then. */
   readonly earlyExitReminders: (() => Description | undefined)[] = []
+  /** Every failure so far, for reminders that depend on their kind. */
+  readonly reportedFailures: Failure[] = []
   /** False once the same command would be refused, and so cannot resume this run. */
   isRepeatable = true
   /** Names of the APIs that were used. */

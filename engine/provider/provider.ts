@@ -123,6 +123,8 @@ export interface Provider {
   findLeftovers?(): Promise<Leftovers>
   /** Expected cost of the lab in the inventory: a sentence. Sends no request. */
   estimate?(): string
+  /** What the running lab costs, and when its first host expires, as last seen. Sends no request. */
+  describeTerms?(): { readonly price: string; readonly expires?: string }
   /** Everything that costs money by the hour, for all labs in the same place as this one. */
   bill?(): Promise<Bill>
   /** Predicted probe result on a host freshly created from this provider's image; undefined if it is not known. */

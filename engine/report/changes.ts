@@ -3,11 +3,11 @@ import { oneLine } from './text.ts'
 
 type Value = Change['after']
 
-const isLate = (value: Value): value is { readonly late: string } =>
+export const isLate = (value: Value): value is { readonly late: string } =>
   value !== null && typeof value === 'object' && !Array.isArray(value) && 'late' in value
 
 /** Returns a value that is short enough for a line; undefined if its text would not help: a hash, a file, a map. */
-function formatShort(value: Json): string | undefined {
+export function formatShort(value: Json): string | undefined {
   const text = typeof value === 'string' ? value : JSON.stringify(value)
   if (text === '') return '""'
   if (/^(sha256:|hmac-sha256:[0-9a-f]{8}:)?[0-9a-f]{40,}$/.test(text) || text.includes('\n') || text.length > 48)

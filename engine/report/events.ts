@@ -77,6 +77,8 @@ export interface Failure {
 /** A part of the end of a command. It replaces an earlier entry of the same kind and key. Lower ranks come first. */
 export type ClosingEntry = { readonly key: string; readonly rank?: number } & (
   | { readonly kind: 'outcome' | 'summary' | 'warning' }
+  /** Printed only with `--verbose`. */
+  | { readonly kind: 'detail' }
   /** Withdraws the warning of this key. */
   | { readonly kind: 'resolved' }
   /** The key is the command. `next` follows a success, `recovery` a failure. */

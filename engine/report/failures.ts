@@ -1,9 +1,8 @@
 import { exitCode } from '../errors.ts'
 import type { CheckEnd, Event, Failure, Reporter } from './events.ts'
 import { styleOf } from './layout.ts'
-import { labelLab } from './lines.ts'
 import { failureBlock } from './run-summary.ts'
-import { counted, duration, printable, sanitize, wrap } from './text.ts'
+import { counted, duration, labelLab, printable, sanitize, wrap } from './text.ts'
 
 /** A stream for human-readable output, which may be a terminal. */
 export type Output = NodeJS.WritableStream & {
@@ -85,15 +84,14 @@ export function findingsReporter({ stream }: { readonly stream: Output }): Repor
   }
   const printProblem = (title: string, observed: string, next: string | undefined): void => {
     failed += 1
-    print(`  ${style.bad('stops up'.padEnd(8))} ${style.bold(title)}`)
+    print(`  ${style.bad('FAILED'.padEnd(8))} ${style.bold(title)}`)
     printWrapped('', observed)
     if (next !== undefined) printWrapped('fix', next)
   }
   /** A check's title says what should be true, so it cannot head a failure. */
-  const printFailedCheck = ({ title, saw, next }: CheckEnd): void => {
+  const printFailedCheck = ({ saw, next }: CheckEnd): void => {
     failed += 1
-    printWrapped('stops up', saw, style.bad)
-    printWrapped('in check', title)
+    printWrapped('FAILED', saw, style.bad)
     if (next !== undefined) printWrapped('fix', next)
   }
   const printFailure = (place: string, { message, cause, next }: Failure): void =>
@@ -109,7 +107,7 @@ export function findingsReporter({ stream }: { readonly stream: Output }): Repor
       if (event.type === 'check.end' && !event.passed) printFailedCheck(event)
       if (event.type === 'check.end' && event.passed) {
         passed += 1
-        print(`  ${style.good('ok'.padEnd(8))} ${event.title}: ${event.saw}`)
+        printWrapped('ok', `${event.title}: ${event.saw}`, style.good)
       }
       if (event.type !== 'run.end') return
       if (event.failure) printFailure(event.failure.place ?? 'this run', event.failure)

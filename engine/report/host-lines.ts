@@ -1,3 +1,4 @@
+import { describeAction, type Wordings } from './actions.ts'
 import { describeChanges } from './changes.ts'
 import type { Change, HostLost, HostReady, Outcome, ResourceEnd, Wait } from './events.ts'
 import type { Style } from './layout.ts'
@@ -49,16 +50,21 @@ function lineBuilder(event: { readonly host: string; readonly at: string }, word
   }
 }
 
-/** Returns undefined for events without a line: a host that answered at once, a resource that is ok. */
+interface Detail {
+  readonly verbose: boolean
+  readonly wordings?: Wordings | undefined
+}
+
+/** Returns undefined for events without a line: a login, a resource that is ok. */
 export function hostLineOf(
   event: ResourceEnd | HostReady | HostLost | Wait,
   style: Style,
-  { verbose }: { readonly verbose: boolean },
+  { verbose, wordings }: Detail,
 ): HostLine | undefined {
   switch (event.type) {
     case 'host.ready': {
       const after = event.seconds >= 1 ? ` after ${duration(event.seconds)}` : ''
-      return verbose || after ? lineBuilder(event, 'connected', style.dim, `${event.address}${after}`)() : undefined
+      return verbose ? lineBuilder(event, 'connected', style.dim, `${event.address}${after}`)() : undefined
     }
     case 'host.unreachable':
       return lineBuilder(event, 'unreachable', style.bad, oneLine(event.failure.message))()
@@ -70,31 +76,33 @@ export function hostLineOf(
         `for ${oneLine(event.what)}, at most ${duration(event.limitSeconds)}`,
       )()
     case 'resource.end':
-      return isOk(event.outcome) && !verbose ? undefined : resourceLine(event, style)
+      return isOk(event.outcome) && !verbose ? undefined : resourceLine(event, style, { verbose, wordings })
   }
 }
 
-function resourceLine(event: ResourceEnd, style: Style): HostLine {
-  const { outcome, changes, id, output = '' } = event
-  const buildLine = lineBuilder(
-    event,
-    outcomeLabels[outcome],
-    text => style.outcome(outcome, text),
-    describeResource(event),
-  )
+/** A change reads as an action. `--verbose` has the kind, id and attributes of its event instead. */
+function resourceLine(event: ResourceEnd, style: Style, { verbose, wordings }: Detail): HostLine {
+  const { outcome, role, changes, id, output = '' } = event
+  const listed = changes.filter(({ deletes }) => !deletes)
+  const isAction = !verbose && (outcome === 'changed' || outcome === 'would-change')
+  const action = isAction ? describeAction({ ...event, changes: listed }, style.arrow, wordings) : undefined
+  const what = action ? [oneLine(role), action.text].filter(Boolean).join(': ') : describeResource(event)
+  const buildLine = lineBuilder(event, outcomeLabels[outcome], text => style.outcome(outcome, text), what)
   if (isOk(outcome)) return buildLine()
   const details = [
     event.failure ? oneLine(event.failure.message) : '',
     event.why ? oneLine(event.why) : '',
     ...describeDesired(event, style),
-    ...describeChanges(
-      changes.filter(({ deletes }) => !deletes),
-      outcome,
-      style.arrow,
-    ),
+    ...(action?.details ?? describeChanges(listed, outcome, style.arrow)),
     event.by ? `by ${oneLine(event.by)}` : '',
   ]
   return buildLine({ details, changes, id, seconds: event.seconds, output })
+}
+
+/** One line for the folded resources of a host, if it has any. It is `unknown` only if no change is certain. */
+export function foldLine(events: readonly ResourceEnd[], what: string, style: Style): HostLine | undefined {
+  const event = events.findLast(({ outcome }) => outcome !== 'unknown') ?? events.at(-1)
+  return event && lineBuilder(event, outcomeLabels[event.outcome], text => style.outcome(event.outcome, text), what)()
 }
 
 /** `wanted: mode 0644`, `owner root:root`. */

@@ -1,4 +1,6 @@
-import type { Event } from './events.ts'
+import type { Wordings } from './actions.ts'
+import type { Event, HostLoss } from './events.ts'
+import { FoldedRoles, isFolded } from './folded-roles.ts'
 import { type HostLine, hostLineOf, LineMerger } from './host-lines.ts'
 import type { Style } from './layout.ts'
 import type { LineFormatter } from './lines.ts'
@@ -11,21 +13,30 @@ export interface SchedulerOptions {
   readonly verbose: boolean
   /** Waits are shown in live lines. */
   readonly live: boolean
+  readonly wordings?: Wordings | undefined
+  /** Show the resources of a fold as one line. */
+  readonly folds: boolean
+  /** Name the plays that have changed nothing, too. */
+  readonly namesEveryPlay: boolean
 }
 
 /** How long a line waits for other hosts with the same line. */
 const MERGE_WAIT_MS = 5000
+const HEADING_WAIT_MS = 2000
 
 interface Play {
   readonly hosts: readonly string[]
   readonly merger: LineMerger<HostLine>
+  readonly folded: FoldedRoles
   /** Its summary, if the play is printed as a block. */
   ended?: readonly string[]
+  hasResources?: boolean
+  hasHeading?: boolean
 }
 
 /**
  * Decides which lines of a run are printed, when, and under which heading. Parallel plays share a heading; check mode
- * is fast, so it prints plays one by one. A play without lines has no heading.
+ * is fast, so it prints plays one by one. A play without changes is one line, and one without resources has none.
  */
 export class LineScheduler {
   readonly #lines: LineFormatter
@@ -34,6 +45,9 @@ export class LineScheduler {
   /** Running, or ended and waiting for earlier ones. */
   readonly #plays = new Map<string, Play>()
   #titlesInHeading: readonly string[] = []
+  /** Consecutive losses, which wait for equal ones of other hosts. */
+  readonly #losses: HostLoss[] = []
+  hasFolded = false
 
   /** Each event must be passed to this object before `tally`. */
   constructor(lines: LineFormatter, tally: Tally, options: SchedulerOptions) {
@@ -43,22 +57,41 @@ export class LineScheduler {
   }
 
   linesFor(event: Event): readonly string[] {
+    if (event.type !== 'notice' || !event.loss) return [...this.#takeLosses(), ...this.#linesOf(event)]
+    // A plan lists its losses at its end, and a prompt has just listed them.
+    if (!this.#tally.check && !event.confirmed) this.#losses.push(event.loss)
+    return []
+  }
+
+  #takeLosses(): readonly string[] {
+    return this.#losses.length === 0 ? [] : this.#underHeading(() => this.#lines.losses(this.#losses.splice(0)))
+  }
+
+  #linesOf(event: Event): readonly string[] {
+    const { style, verbose, live } = this.#options
+    // Otherwise the live lines, or a pipe's line each half minute, say what the run waits for.
+    const showsStarts = verbose && !live
     switch (event.type) {
       case 'run.start':
         return this.#lines.start(event)
       case 'play.start':
-        this.#plays.set(event.play, { hosts: event.hosts, merger: new LineMerger() })
+        this.#plays.set(event.play, {
+          hosts: event.hosts,
+          merger: new LineMerger(),
+          folded: new FoldedRoles(event.hosts, style),
+        })
         return []
       case 'resource.start':
-        return this.#tally.check ? [] : this.#newHeading()
+        return this.#tally.check || !verbose ? [] : this.#newHeading()
       case 'wait':
-        return this.#options.live || this.#tally.check || !isNewWait(event, this.#tally) ? [] : this.#onHostEvent(event)
+        return !showsStarts || this.#tally.check || !isNewWait(event, this.#tally) ? [] : this.#onHostEvent(event)
       case 'resource.end':
+        return this.#onResourceEnd(event)
       case 'host.ready':
       case 'host.unreachable':
         return this.#onHostEvent(event)
       case 'progress': {
-        const begins = !event.ended && !this.#options.live && !this.#tally.tasks.has(event.task)
+        const begins = !event.ended && showsStarts && !this.#tally.tasks.has(event.task)
         return this.#underHeading(() => (begins ? this.#lines.taskStart(event) : this.#lines.progress(event)))
       }
       case 'looked':
@@ -67,9 +100,7 @@ export class LineScheduler {
       case 'check.end':
         return this.#underHeading(() => this.#lines.check(event))
       case 'notice':
-        // A plan lists its losses at its end.
-        if (event.closing || (event.loss && this.#tally.check)) return []
-        return this.#underHeading(() => this.#lines.notice(event))
+        return event.closing ? [] : this.#underHeading(() => this.#lines.notice(event))
       case 'play.end':
         return this.#end(event.play, event.seconds)
       case 'run.end':
@@ -79,7 +110,14 @@ export class LineScheduler {
 
   /** Returns lines that have waited long enough at `now`, in milliseconds since the epoch. */
   flushDue(now: number): readonly string[] {
-    return this.#tally.check ? [] : [...this.#plays.keys()].flatMap(play => this.#take(play, now - MERGE_WAIT_MS))
+    if (this.#tally.check) return []
+    // A play that is at work gets its heading before its first line.
+    const isAtWork = [...this.#tally.activities.values()].some(({ since }) => now - since >= HEADING_WAIT_MS)
+    return [
+      ...(isAtWork ? this.#newHeading() : []),
+      ...this.#takeLosses(),
+      ...[...this.#plays.keys()].flatMap(play => this.#take(play, now - MERGE_WAIT_MS)),
+    ]
   }
 
   /** Returns all remaining lines when a run ends. */
@@ -87,6 +125,17 @@ export class LineScheduler {
     const lines = [...this.#plays.keys()].flatMap(play => this.#flushPlay(play))
     this.#plays.clear()
     return lines
+  }
+
+  #onResourceEnd(event: Extract<Event, { type: 'resource.end' }>): readonly string[] {
+    const play = this.#plays.get(event.play)
+    if (play) play.hasResources = true
+    if (!play || !event.fold || !this.#options.folds) return this.#onHostEvent(event)
+    this.hasFolded ||= isFolded(event)
+    const own = isFolded(event) ? [] : this.#onHostEvent(event)
+    const finished = play.folded.add(event)
+    for (const line of finished) play.merger.add(line)
+    return this.#tally.check || finished.length === 0 ? own : [...own, ...this.#take(event.play, Infinity)]
   }
 
   #onHostEvent(event: Parameters<typeof hostLineOf>[0]): readonly string[] {
@@ -115,14 +164,16 @@ export class LineScheduler {
     const play = this.#plays.get(title)
     if (!play) return []
     const count = this.#tally.plays.get(title)?.count ?? emptyCount()
-    const isEmpty = Object.values(count).every(number => number === 0)
+    const hasSummary = this.#options.verbose && play.hasResources
     if (this.#tally.check) {
-      play.ended = isEmpty ? [] : this.#lines.playEnd([count, true], undefined, seconds)
+      play.ended = hasSummary ? this.#lines.playEnd([count, true], undefined, seconds) : []
       return this.#flushEnded()
     }
     const summaryTitle = this.#titlesInHeading.length > 1 ? title : undefined
-    const lines = this.#take(title, Infinity)
-    const summary = isEmpty ? [] : this.#underHeading(() => this.#lines.playEnd([count, false], summaryTitle, seconds))
+    const lines = this.#flushPlay(title)
+    const summary = hasSummary
+      ? this.#underHeading(() => this.#lines.playEnd([count, false], summaryTitle, seconds))
+      : this.#nameUnchanged(title)
     this.#plays.delete(title)
     if (this.#plays.size === 0) this.#titlesInHeading = []
     return [...lines, ...summary]
@@ -133,23 +184,28 @@ export class LineScheduler {
     const lines: string[] = []
     for (const [title, { ended }] of this.#plays) {
       if (!ended) break
-      lines.push(...this.#block(title, ended))
+      lines.push(...this.#flushPlay(title))
       this.#plays.delete(title)
     }
     return lines
   }
 
-  /** Flushes a play when the run ends during it. */
+  /** Returns the remaining lines of a play; in check mode, the whole play as a block. */
   #flushPlay(title: string): readonly string[] {
-    return this.#tally.check ? this.#block(title, this.#plays.get(title)?.ended ?? []) : this.#take(title, Infinity)
+    const play = this.#plays.get(title)
+    if (!play) return []
+    for (const line of play.folded.flush()) play.merger.add(line)
+    if (!this.#tally.check) return this.#take(title, Infinity)
+    const groups = play.merger.take({ expectedHosts: [], until: Infinity })
+    if (groups.length === 0) return play.ended ? this.#nameUnchanged(title) : []
+    return [...this.#lines.heading([title]), ...this.#lines.groups(groups), ...(play.ended ?? [])]
   }
 
-  /** Returns a play as a block. */
-  #block(title: string, summary: readonly string[]): readonly string[] {
-    const groups = this.#plays.get(title)?.merger.take({ expectedHosts: [], until: Infinity }) ?? []
-    return groups.length + summary.length === 0
-      ? []
-      : [...this.#lines.heading([title]), ...this.#lines.groups(groups), ...summary]
+  #nameUnchanged(title: string): readonly string[] {
+    const { hasResources, hasHeading } = this.#plays.get(title) ?? {}
+    if (!hasResources || hasHeading || !this.#options.namesEveryPlay) return []
+    this.#titlesInHeading = []
+    return this.#lines.heading([title], 'no changes')
   }
 
   /** Returns lines under the heading of the running plays. */
@@ -161,6 +217,7 @@ export class LineScheduler {
     const titles = [...this.#plays.keys()]
     if (titles.every(title => this.#titlesInHeading.includes(title))) return []
     this.#titlesInHeading = titles
+    for (const play of this.#plays.values()) play.hasHeading = true
     return this.#lines.heading(titles)
   }
 }

@@ -1,4 +1,4 @@
-import type { Change, CheckEnd, Event, Notice, Progress } from './events.ts'
+import type { Change, CheckEnd, Event, HostLoss, Notice, Progress } from './events.ts'
 import { formatTimes, type HostLine } from './host-lines.ts'
 import {
   HANGING_INDENT,
@@ -10,10 +10,10 @@ import {
   STATUS_WIDTH,
   type Style,
 } from './layout.ts'
-import { lossText } from './losses.ts'
+import { listLossesByHost } from './losses.ts'
 import { resolveDocPaths } from './manuals.mjs'
 import { formatCounts, resultOf } from './tally.ts'
-import { counted, duration, formatNameRanges, maskHostName, oneLine, wrap } from './text.ts'
+import { counted, duration, formatNameRanges, labelLab, maskHostName, oneLine, wrap } from './text.ts'
 
 export interface LineOptions {
   readonly style: Style
@@ -31,6 +31,8 @@ export class LineFormatter {
   #hosts: readonly string[] = []
   #labelWidth = 4
   #isNumbered = false
+  /** An empty line comes before the first heading, and after the long lines of checks. */
+  #needsGap = true
   /** Plays in the order of their first heading. */
   #plays: readonly string[] = []
   /**
@@ -63,10 +65,14 @@ export class LineFormatter {
   }
 
   /** Each heading resets the column of labels, so that one long list of hosts does not indent all others. */
-  heading(plays: readonly string[]): readonly string[] {
+  heading(plays: readonly string[], remark = ''): readonly string[] {
     this.#labelWidth = 4
     this.#widenLabels(this.#hosts)
-    return ['', heading(`PLAY [${plays.map(oneLine).join(' | ')}]`, this.#options, this.#numberPlays(plays))]
+    const { verbose, diff } = this.#options
+    const gap = verbose || diff || this.#needsGap ? [''] : []
+    this.#needsGap = false
+    const text = `PLAY [${plays.map(oneLine).join(' | ')}] ${remark}`.trimEnd()
+    return [...gap, heading(text, this.#options, this.#numberPlays(plays))]
   }
 
   /** `7`, or `5, 6`. There is no total: which plays have something to report is known only at the end. */
@@ -134,7 +140,7 @@ export class LineFormatter {
     return before && `${before.id === id ? '' : `${before.id} `}on ${before.label}`
   }
 
-  /** Reports the start of a task in piped output, which has no live progress lines. */
+  /** Reports the start of a task in verbose piped output, which has no live progress lines. */
   taskStart({ task, detail }: Progress): readonly string[] {
     return this.#layOut({
       word: 'started',
@@ -157,6 +163,7 @@ export class LineFormatter {
     const { id, title, saw, next } = event
     const { style, columns } = this.#options
     this.#widenLabels([id])
+    this.#needsGap = true
     const word = resultOf(event)
     const paint = { passed: style.good, failed: style.bad, skipped: style.dim }[word]
     const result = this.#layOut({ word, paint, label: id, what: oneLine(title), details: [oneLine(saw)] })
@@ -167,16 +174,15 @@ export class LineFormatter {
     return [...result, ...wrap(advice, columns() - indent).map(line => ' '.repeat(indent) + line)]
   }
 
-  notice({ level, text, shown, loss, finding }: Notice): readonly string[] {
+  losses(losses: readonly HostLoss[]): readonly string[] {
+    const groups = listLossesByHost(losses)
+    this.#widenLabels(groups.map(({ host }) => host))
+    const line = { word: 'destroying', paint: this.#options.style.bad, details: [] }
+    return groups.flatMap(loss => this.#layOut({ ...line, label: loss.host, what: loss.text }))
+  }
+
+  notice({ level, text, shown, finding }: Notice): readonly string[] {
     const { style, columns } = this.#options
-    if (loss)
-      return this.#layOut({
-        word: 'destroying',
-        paint: style.bad,
-        label: loss.host,
-        what: lossText(loss),
-        details: [],
-      })
     // Tables use the whole width.
     if (shown) return wrap(text, columns() - INDENT.length).map(line => INDENT + line)
     const usual = level === 'warning' ? style.warn : style.dim
@@ -205,9 +211,6 @@ export class LineFormatter {
     return this.#hosts.indexOf(host)
   }
 }
-
-/** The default lab is named `lab`, which would look like a doubled word. */
-export const labelLab = (name: string): string => (name === 'lab' ? 'lab "lab"' : `lab ${name}`)
 
 const labelOf = (group: readonly HostLine[]): string => formatNameRanges(group.map(({ host }) => host))
 

@@ -34,10 +34,10 @@ describe('a run on a pipe', () => {
       output(runs.verify(), { columns }),
       output(runs.look(), { columns }),
     ]
-    // Except a word that is longer than a line, and a command, which may be copied.
+    // Except a word that is longer than a line, a command, which may be copied, and the last line, which scripts read.
     const lines = whole
       .join('\n')
-      .replaceAll(/^To resume:.*$/gm, '')
+      .replaceAll(/^(To resume:|Failed |Checked:).*$/gm, '')
       .split('\n')
     expect(lines.filter(line => line.length > columns && /\S +\S/.test(line))).toEqual([])
     await expect(whole.join('\n----\n\n')).toMatchFileSnapshot(golden(`pretty-${columns}`))
@@ -111,9 +111,9 @@ describe('a run on a pipe', () => {
   })
 
   it.each([
-    [0, 'Done - '],
-    [69, 'Failed (exit 69) - '],
-    [130, 'Interrupted - '],
+    [0, 'Done ('],
+    [69, 'Failed (exit 69) ('],
+    [130, 'Interrupted ('],
   ])('prints no counts if there are none, exit %i', (exit, words) => {
     const events = runs.look().map(event => (event.type === 'run.end' ? { ...event, exit } : event))
     expect(output(events)).toContain(`\n\n${words}`)

@@ -1,11 +1,12 @@
+import type { Wordings } from './actions.ts'
+import { formatEnding } from './ending.ts'
 import type { Event, Reporter } from './events.ts'
-import { styleOf } from './layout.ts'
+import { type Style, styleOf } from './layout.ts'
 import { LineScheduler } from './line-scheduler.ts'
 import { LineFormatter } from './lines.ts'
-import { formatRunSummary } from './run-summary.ts'
 import { describeActivity, Tally } from './tally.ts'
 import { createTerminal, formatProgress, hostsOf, liveLines } from './terminal.ts'
-import { duration, sanitize } from './text.ts'
+import { counted, duration, formatNameRanges, maskHostName, megabytes, sanitize, truncateList } from './text.ts'
 import { profileLines, Timeline } from './timeline.ts'
 
 export interface PrettyOptions {
@@ -18,6 +19,10 @@ export interface PrettyOptions {
   readonly diff: boolean
   /** Print at the end what took longest, and the critical path. */
   readonly profile?: boolean
+  /** False leaves out the PLAY RECAP, and plays without changes. */
+  readonly recap?: boolean
+  /** For kinds of resources outside the engine's catalogue. */
+  readonly wordings?: Wordings | undefined
 }
 
 const HEARTBEAT_MS = 30_000
@@ -32,6 +37,7 @@ const isNoteworthy = (event: Event): boolean =>
 /** Reports a run for people: brief while it succeeds, complete about failures. */
 export function prettyReporter(options: PrettyOptions): Reporter {
   const { stream, tty, verbose, diff } = options
+  const recap = verbose || options.recap !== false
   const style = styleOf(stream, tty)
   // A terminal whose size was never set reports 0.
   const columns = () => options.columns || stream.columns || 120
@@ -41,6 +47,9 @@ export function prettyReporter(options: PrettyOptions): Reporter {
     style,
     verbose,
     live: tty,
+    wordings: options.wordings,
+    folds: !verbose && !diff,
+    namesEveryPlay: recap,
   })
   const live = () => liveLines(tally, { style, columns: columns(), rows: stream.rows || 24, now: Date.now() })
   const terminal = tty ? createTerminal(stream, live) : undefined
@@ -65,16 +74,7 @@ export function prettyReporter(options: PrettyOptions): Reporter {
   function printHeartbeat(): void {
     const now = Date.now()
     if (now - lastLine < HEARTBEAT_MS || tally.since === 0) return
-    const since = (text: string, began: number) => `${text} (${duration((now - began) / 1000)})`
-    const hosts = hostsOf(tally).flatMap(host => {
-      const activity = tally.activityOf(host, now)
-      return activity ? [since(`${host}: ${describeActivity(activity)}`, activity.since)] : []
-    })
-    const tasks = [...tally.tasks.values()].map(task => `${task.task}: ${formatProgress(task, style)}`)
-    const plays = [...tally.plays].map(([play, { since: began }]) => since(play, began))
-    const known = [...tasks, ...hosts]
-    const what = (known.length > 0 ? known : plays).map(text => `\n${' '.repeat(16)}${text}`).join('')
-    print([`  ${'running'.padEnd(12)}  ${duration((now - tally.since) / 1000)}${what}`])
+    print([formatHeartbeat(tally, now, style)])
   }
 
   return {
@@ -94,8 +94,10 @@ export function prettyReporter(options: PrettyOptions): Reporter {
       tally.on(event)
       timeline?.on(event)
       if (event.type !== 'run.end') return
-      print(formatRunSummary(event, tally, { style, columns }))
-      if (timeline) print(profileLines(timeline, { style, columns }))
+      print(formatEnding(event, tally, { style, columns, verbose, recap, hasFolded: scheduler.hasFolded }))
+      if (!timeline) return
+      const usage = `${counted(event.roundTrips, 'round trip')}; peak memory use ${megabytes(event.memoryBytes)}`
+      print([...profileLines(timeline, { style, columns }), '', usage])
     },
     close(): void {
       clearInterval(clock)
@@ -104,4 +106,25 @@ export function prettyReporter(options: PrettyOptions): Reporter {
       terminal?.finish()
     },
   }
+}
+
+/** One line, however many hosts are busy: the time since the start, and what the run waits for. */
+function formatHeartbeat(tally: Tally, now: number, style: Style): string {
+  const busy = hostsOf(tally).flatMap(host => {
+    const activity = tally.activityOf(host, now)
+    return activity ? { host, activity, key: maskHostName(describeActivity(activity), host) } : []
+  })
+  const hosts = [...new Map(busy.map(({ key, activity }) => [key, activity]))].map(([key, activity]) => {
+    const names = busy.filter(one => one.key === key).map(({ host }) => host)
+    const limit = activity.limitSeconds === undefined ? '' : ` of at most ${duration(activity.limitSeconds)}`
+    const text = names.length > 1 ? key : describeActivity(activity)
+    return `${formatNameRanges(names)}: ${text} (${duration((now - activity.since) / 1000)}${limit})`
+  })
+  const tasks = [...tally.tasks.values()].map(task =>
+    [task.task, formatProgress(task, style, 0).trim()].filter(Boolean).join(': '),
+  )
+  const plays = [...tally.plays].map(([play, { since }]) => `${play} (${duration((now - since) / 1000)})`)
+  const known = [...tasks, ...hosts]
+  const what = truncateList(known.length > 0 ? known : plays, 3).join('; ')
+  return `  ${'running'.padEnd(12)}  ${duration((now - tally.since) / 1000)}  ${what}`.trimEnd()
 }

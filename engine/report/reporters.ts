@@ -1,3 +1,4 @@
+import type { Wordings } from './actions.ts'
 import { differencesAsFailures, driftReporter } from './drift.ts'
 import type { Event, Json, Reporter } from './events.ts'
 import { escapeWorkflowCommands, failureText, findingsReporter, githubReporter, type Output } from './failures.ts'
@@ -14,6 +15,8 @@ interface ReportOptions {
   readonly profile: boolean
   /** False leaves out the PLAY RECAP, and plays without changes. */
   readonly recap?: boolean
+  /** For kinds of resources outside the engine's catalogue. */
+  readonly wordings?: Wordings | undefined
   readonly junit?: string
   readonly html?: string
   /** Report differences as drift, with the command that removes them. */
@@ -43,8 +46,9 @@ export async function reportersFor(
   const plain = options.json ? stderr : stdout
   const stream = env.GITHUB_ACTIONS === 'true' ? escapeWorkflowCommands(plain) : plain
   const tty = Boolean(stream.isTTY) && env.TERM !== 'dumb' && !env.CI
-  const { verbose, diff, profile } = options
-  const pretty = () => prettyReporter({ stream, tty, verbose, diff, profile, ...widthOf(stream, stderr) })
+  const { verbose, diff, profile, recap = true, wordings } = options
+  const pretty = () =>
+    prettyReporter({ stream, tty, verbose, diff, profile, recap, wordings, ...widthOf(stream, stderr) })
   const reporters = [(verbose ? undefined : customReporter(options, stream, env)) ?? pretty()]
   const failOnDrift = (reporter: Reporter): Reporter => (options.drift ? differencesAsFailures(reporter) : reporter)
   if (options.json) reporters.unshift(jsonReporter({ stream: stdout }))

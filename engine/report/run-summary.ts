@@ -1,57 +1,18 @@
+// The layout of the recap, of warnings and of failures. ending.ts puts them in order.
 import type { Failure, HostCount, RunEnd, UnsentNotice } from './events.ts'
 import { heading, styleOf } from './layout.ts'
-import { type LineOptions, wrapParts } from './lines.ts'
-import { lossSummary, lossText, lossVerb } from './losses.ts'
+import type { LineOptions } from './lines.ts'
 import { resolveDocPaths } from './manuals.mjs'
-import { addToCount, emptyCount, formatCounts, type LocatedFailure, type Tally } from './tally.ts'
-import { counted, duration, formatNameRanges, maskHostName, megabytes, sanitize, wrap } from './text.ts'
+import type { LocatedFailure, Tally } from './tally.ts'
+import { formatNameRanges, maskHostName, sanitize, wrap } from './text.ts'
 
-type Display = Pick<LineOptions, 'style' | 'columns'>
+export type Display = Pick<LineOptions, 'style' | 'columns'>
 
 const LABEL_WIDTH = 8
 /** The end of stderr is the most useful part. */
 const STDERR_LINES = 12
 
-/**
- * Returns the last lines of a run: the recap, warnings, data losses, addresses, the section WILL NOT WORK, and the
- * result. Failures are printed below that section, because the user must fix them first.
- */
-export function formatRunSummary(event: RunEnd, tally: Tally, display: Display): readonly string[] {
-  const { style } = display
-  const warnings = warningsToRepeat(event, tally)
-  const lines = [...recap(event, tally, display), ...adviceLines(warnings, display)]
-  const hasFailed = tally.failures.length > 0
-  if (hasFailed) {
-    lines.push(...fatalLines(warnings, display), '', heading('FAILED', display))
-    for (const [i, failed] of groupFailures(tally.failures, Object.keys(event.hosts)).entries())
-      lines.push(...(i > 0 ? [''] : []), ...failureBlock(failed, display))
-  }
-  lines.push(...lossLines(event, tally, display), ...hintLines(tally, display))
-  lines.push(...(hasFailed ? [] : fatalLines(warnings, display)), '')
-  const total = emptyCount()
-  for (const count of Object.values({ ...event.hosts, ...event.others })) {
-    for (const [column, number] of Object.entries(count)) addToCount(total, column as keyof HostCount, number)
-  }
-  const fatal = textsOf(tally.notices.filter(isFatal)).length
-  const verdict = describeVerdict(event, total, tally) + (fatal > 0 ? `; ${counted(fatal, 'thing')} will not work` : '')
-  // Omit the statistics after fatal warnings, so that their count stays in the last line of a narrow terminal.
-  const stats =
-    fatal > 0 ? [] : [duration(event.seconds), counted(event.roundTrips, 'round trip'), megabytes(event.memoryBytes)]
-  const exitColour = event.exit === 0 ? style.good : event.exit === 2 || event.exit === 3 ? style.bold : style.bad
-  const paint = fatal > 0 ? style.bad : exitColour
-  const [first = '', ...rest] = wrapParts([verdict, ...lossSummary(tally), ...stats], display.columns(), style)
-  lines.push(paint(verdict) + style.dim(first.slice(verdict.length)), ...rest.map(style.dim))
-  if (event.resume) lines.push(`${style.bold('To resume:')} ${event.resume}`)
-  return lines
-}
-
-/** Returns the warnings that have scrolled out of view during plays, unless the user has interrupted the run. */
-const warningsToRepeat = ({ exit }: RunEnd, { notices, hasStartedPlay }: Tally): readonly UnsentNotice[] =>
-  notices
-    .filter(({ level, closing: isClosing }) => level === 'warning' && (isClosing || (hasStartedPlay && exit !== 130)))
-    .filter(({ transient }) => !transient || exit !== 0)
-
-const isFatal = ({ finding }: UnsentNotice): boolean => finding === 'will-not-work'
+export const isFatal = ({ finding }: UnsentNotice): boolean => finding === 'will-not-work'
 const textsOf = (notices: readonly UnsentNotice[]): readonly string[] => [...new Set(notices.map(({ text }) => text))]
 
 function section(title: string, mark: string, warnings: readonly UnsentNotice[], display: Display): readonly string[] {
@@ -61,12 +22,12 @@ function section(title: string, mark: string, warnings: readonly UnsentNotice[],
   return rows.length === 0 ? [] : ['', heading(title, display), ...rows]
 }
 
-function adviceLines(warnings: readonly UnsentNotice[], display: Display): readonly string[] {
+export function adviceLines(warnings: readonly UnsentNotice[], display: Display): readonly string[] {
   const advice = warnings.filter(warning => !isFatal(warning))
   return section('WARNINGS', display.style.warn('!'), advice, display)
 }
 
-const fatalLines = (warnings: readonly UnsentNotice[], display: Display): readonly string[] =>
+export const fatalLines = (warnings: readonly UnsentNotice[], display: Display): readonly string[] =>
   section('WILL NOT WORK', display.style.bad('x'), warnings.filter(isFatal), display)
 
 /** Formats the warnings of a run that never began. Its error follows them. */
@@ -80,47 +41,6 @@ export function warningsText(
   return [...adviceLines(shown, display), ...fatalLines(shown, display), '', heading('FAILED', display), '']
     .slice(1)
     .join('\n')
-}
-
-/** Formats the closing notices, such as suggested commands and addresses, with a hanging indent. */
-function hintLines({ notices }: Tally, { columns }: Display): readonly string[] {
-  const hints = notices.filter(({ level }) => level === 'info')
-  const rows = hints.flatMap(({ text }) => wrap(text, columns() - 2).map((line, i) => (i === 0 ? line : `  ${line}`)))
-  return rows.length === 0 ? [] : ['', ...rows]
-}
-
-/** Lists all data losses in full. They follow the recap, so that they stay in view. */
-function lossLines(event: RunEnd, tally: Tally, display: Display): readonly string[] {
-  if (tally.losses.length === 0) return []
-  const verbWidth = Math.max(...tally.losses.map(loss => lossVerb(loss, tally, event).length))
-  const width = Math.max(...tally.losses.map(({ host }) => host.length))
-  const indent = verbWidth + width + 6
-  const rows = tally.losses.flatMap(loss =>
-    wrap(lossText(loss), Math.max(20, display.columns() - indent)).map((line, i) =>
-      i === 0
-        ? `  ${display.style.bad(lossVerb(loss, tally, event).padEnd(verbWidth))}  ${loss.host.padEnd(width)}  ${line}`
-        : ' '.repeat(indent) + line,
-    ),
-  )
-  return ['', heading('DATA LOSS', display), ...rows]
-}
-
-function describeVerdict({ exit }: RunEnd, total: HostCount, { check, checks }: Tally): string {
-  // A run that only reads or downloads has no counts.
-  const none = Object.values(total).every(number => number === 0)
-  const counts = none ? '' : `: ${formatCounts(total, check)}`
-  if (exit === 130) return `Interrupted${counts}`
-  if (exit !== 0 && exit !== 2 && exit !== 3) {
-    return checks.failed > 0
-      ? `${checks.failed} of ${counted(checks.passed + checks.failed, 'check')} failed`
-      : `Failed (exit ${exit})${counts}`
-  }
-  if (checks.skipped > 0) return `${counted(checks.passed, 'check')} passed, ${checks.skipped} skipped`
-  if (checks.passed === 1) return '1 check passed'
-  if (checks.passed > 0) return `All ${counted(checks.passed, 'check')} passed`
-  if (none) return check ? 'Nothing to do' : 'Done'
-  const notOk = total.changed + total.unknown + (total.assumed ?? 0) + (total.ignored ?? 0)
-  return notOk === 0 ? `Nothing to do${counts}` : `${check ? 'Checked' : 'Done'}${counts}`
 }
 
 /** Returns code, place, cause, the end of stderr and the next step: everything needed to act, without scrolling up. */
@@ -159,7 +79,7 @@ const ansibleColumns: readonly Column[] = ['ok', 'changed', 'unreachable', 'fail
 const requiredColumns: readonly Column[] = ['ok', 'changed']
 
 /** Ansible's recap, for people and scripts that know it; if space is short, without empty columns. */
-function recap(
+export function recap(
   { hosts, others = {} }: RunEnd,
   { check }: Tally,
   display: Pick<LineOptions, 'style' | 'columns'>,

@@ -44,6 +44,7 @@ export class Tally {
   hasStartedPlay = false
   readonly losses: HostLoss[] = []
   newestBackup: NewestBackup | undefined
+  playbook = ''
   check = false
   since = 0
 
@@ -51,6 +52,7 @@ export class Tally {
     const at = Date.parse(event.at)
     switch (event.type) {
       case 'run.start':
+        this.playbook = event.playbook
         this.check = event.check
         this.since = at
         break

@@ -18,6 +18,9 @@ export const withThousands = (count: number): string => String(count).replace(/\
 /** `1,204 MB`. Only 0 bytes is `0 MB`. */
 export const megabytes = (bytes: number): string => `${withThousands(Math.round(bytes / 1e6) || Math.sign(bytes))} MB`
 
+/** `16 GiB`, `1.5 GiB`. */
+export const gibibytes = (bytes: number): string => `${Number((bytes / 2 ** 30).toFixed(2))} GiB`
+
 /** `1 host`, `3 hosts`, `1,204 objects`. */
 export const counted = (count: number, noun: string): string =>
   `${withThousands(count)} ${noun}${count === 1 || noun === '' ? '' : 's'}`
@@ -53,11 +56,12 @@ export function clipMiddle(text: string, width: number): string {
   return `${text.slice(0, width - 1 - end)}…${text.slice(text.length - end)}`
 }
 
-/** A command that ends a line: alone, after a colon, or with its label in a table. */
-const finalCommand = /(^|(?<!\S)\S+ {2,}|(?<=: ))npx (?!.*[.,;]( |$)).*$|^(sudo|echo|rm) .*$/
+/** A command that ends a line: alone, after a colon or `run`, or with its label in a table. */
+const finalCommand =
+  /(^|(?<!\S)\S+ {2,}|(?<=: |\brun ))(npx|andamio|node(?= \S+\.mjs)) (?!.*[.,;]( |$)).*$|^(sudo|echo|rm) .*$/
 
 /** A command in backticks that begins a line, as in the hints at the end of a run. */
-const leadingCommand = /^`npx [^`]*`\S*/
+const leadingCommand = /^`[^`]*`\S*/
 
 function splitWords(line: string): readonly string[] {
   const [leading] = leadingCommand.exec(line) ?? []
@@ -124,6 +128,20 @@ export function formatNameRanges(names: readonly string[]): string {
     .map(({ first, last }) => (first === last ? first : `${first}-${splitNumber(last)?.number ?? last}`))
     .join(', ')
 }
+
+/** Joins the items of several hosts that have the same key; `host` is then `cp, worker1-3`. */
+export function joinHosts<T extends { readonly host: string }>(
+  items: readonly T[],
+  keyOf: (item: T) => string,
+): readonly T[] {
+  const groups = new Map<string, { readonly item: T; readonly hosts: Set<string> }>()
+  for (const item of items)
+    groups.set(keyOf(item), { item, hosts: (groups.get(keyOf(item))?.hosts ?? new Set<string>()).add(item.host) })
+  return [...groups.values()].map(({ item, hosts }) => ({ ...item, host: formatNameRanges([...hosts]) }))
+}
+
+/** The default lab is named `lab`, which would look like a doubled word. */
+export const labelLab = (name: string): string => (name === 'lab' ? 'lab "lab"' : `lab ${name}`)
 
 /** Replaces a host's own name by `<host>` where it is a word, so that texts of several hosts can be compared. */
 export function maskHostName(text: string, host: string): string {

@@ -49,7 +49,7 @@ export interface Use {
   /** A warning about the chosen variables: printed at the end of every `up`. */
   readonly warning?: string
   /** How to start using the system, from a node's address or with a command for this lab: printed at the end of `up`. */
-  next?(node: string, commandFor: (playbook: string, ...args: string[]) => string): string
+  next?(node: string, commandFor: (playbook: string, ...args: string[]) => string): string | undefined
 }
 
 export interface CredentialsSpec {

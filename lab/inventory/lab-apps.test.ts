@@ -29,7 +29,7 @@ async function check(files: Readonly<Record<string, string | Buffer>>, folders: 
   const homes = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
   const { exit, stdout, stderr } = await runInProcess(
     'up',
-    ['-i', join(folder, 'lab.yaml'), '--check', '--diff', '--out', plan],
+    ['-i', join(folder, 'lab.yaml'), '--check', '--diff', '--verbose', '--out', plan],
     homes,
   )
   return { exit, plan, output: (stdout + stderr).replace(/\s+/g, ' ') }

@@ -19,8 +19,8 @@ const bundledRoles = new Set([
   ...[controlPlaneJoin, etcd, etcdJoin, nodeTools].map(({ name }) => name),
 ])
 
-/** These change the operator's machine beyond the lab, or open ports to the internet. */
-const listedKinds = new Set(['machine-setting', 'vagrant-box', 'docker-image', 'ec2-rules'])
+/** These change the operator's machine beyond the lab. */
+const listedKinds = new Set(['machine-setting', 'vagrant-box', 'docker-image'])
 
 /** Folds bundled roles on new hosts, and bundled systems on a new cluster. Call it before any host is created. */
 export function foldNewParts(run: Run): FoldRule {

@@ -11,8 +11,8 @@ export const upSteps = buildLab => (words, options) => {
   const { requestUpdate, remindOfDefects, remindOfDrill, whatNow, appAddresses } = words.internal
   const update = options.extra.update ? [requestUpdate(options)] : []
   return options.values.app === undefined
-    ? [remindOfDrill(), ...update, ...labSteps(buildLab, words), remindOfDefects(), whatNow(), appAddresses()]
-    : [...updateApp(words).flat(), appAddresses()]
+    ? [remindOfDrill(), ...update, ...labSteps(buildLab, words), remindOfDefects(), whatNow(options), appAddresses()]
+    : [...updateApp(words).flat(), whatNow(options), appAddresses()]
 }
 
 /**

@@ -191,8 +191,8 @@ export function ec2Provider(context: ProviderContext, options: Ec2Options): Prov
       lab.once('foreseen', async () => {
         for (const text of warnOfPrivateRanges(settings)) warn(text)
         if (account.isAssumedEmpty) {
-          const text = 'AWS was not asked, so this is the plan of a new lab, whatever the account has. It'
-          context.emit({ ...priceNotice(text, checkedCost()), closing: true })
+          const text = 'AWS was not asked, so this is the plan of a new lab, whatever the account has.'
+          context.emit({ ...priceNotice('It', checkedCost()), text, closing: true })
           return options.unsupported ? [options.unsupported] : []
         }
         const missing = await missingHosts()
@@ -284,6 +284,19 @@ export function ec2Provider(context: ProviderContext, options: Ec2Options): Prov
       if (result === undefined && !explained) context.emit({ type: 'notice', level: 'info', text: unknownImageNotice })
       explained ||= result === undefined
       return result
+    },
+    describeTerms() {
+      const running = filterOwned(lab, account.instances.last ?? []).filter(({ state }) => state === 'running')
+      const [first] = running.flatMap(({ expires }) => expires ?? []).sort()
+      return {
+        price: describePrice(
+          forecastCost(
+            settings.region,
+            specs.map(host => dropIneligibleTypes(lab, host)),
+          ),
+        ),
+        ...(first && { expires: `${first.slice(0, 16).replace('T', ' ')} UTC` }),
+      }
     },
     estimate: () =>
       `A new lab of ${context.lab.file} would cost ${describePrice(forecastCost(settings.region, specs))}`,

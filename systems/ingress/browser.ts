@@ -8,6 +8,7 @@ import { listAttachments } from '../../kube/manifest/gateway/routes.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
 import { credentialsFact, ingressAddressesFact } from '../../kube/systems/credentials.ts'
 import type { Access } from '../../kube/systems/system.ts'
+import { systemsOf } from '../../kube/systems/system.ts'
 import { domainOf } from '../../roles/load-balancer/ingress-vars.ts'
 import { manifestObjects } from '../../roles/manifests/role.ts'
 
@@ -47,9 +48,11 @@ const namesOf = (pages: readonly { readonly host: string }[]): readonly string[]
   [...new Set(pages.map(({ host }) => host))].sort()
 
 /** Names the lab's pages. It never advises trusting the lab's CA, which can sign for any site. */
-export function describeAccess(view: RoleView): string {
+export function describeAccess(view: RoleView): string | undefined {
   const names = namesOf(listPages(view))
   if (names.length > 0) return `${names.map(name => `https://${name}`).join(', ')} in a browser`
+  // Apps have real addresses, beside which an example would mislead.
+  if (systemsOf(view).some(({ use }) => use.documents)) return undefined
   const example = `shop.${domainOf(view)}`
   return `https://${example} in a browser, once an Ingress has the host ${example}`
 }

@@ -22,7 +22,12 @@ step(
     await machine.boot()
     await machine.start()
     await run('andamio new role hello')
-    await run(`DOCKER_HOST=${machine.env.DOCKER_HOST} andamio test hello`, 0, 'docker-host', 'hello passed: 2 changes')
+    await run(
+      `DOCKER_HOST=${machine.env.DOCKER_HOST} andamio test hello`,
+      0,
+      'docker: Creates the host',
+      'hello passed: 2 changes',
+    )
     expect(
       await machine.sh(
         'docker ps -aq; docker volume ls -q; docker network ls -qf type=custom; docker images -q andamio-host',

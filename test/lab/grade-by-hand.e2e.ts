@@ -58,7 +58,7 @@ step(
   'up prepares the hosts, and founds no cluster',
   async () => {
     const up = await lab.converge('prepared hosts')
-    expect(up.stderr).toMatch(/ssh.* cp` for kubeadm/)
+    expect(up.stderr).toMatch(/for kubeadm, which you run:\s+.*ssh.* cp$/m)
     for (const host of ['cp', 'worker1'])
       await lab.on(host, 'crictl ps && etcdctl version && etcdutl version && test ! -e /etc/kubernetes/pki')
   },

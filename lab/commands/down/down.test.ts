@@ -57,7 +57,7 @@ it('lists every deletion, and the losses at the end, in the report and in the pl
   expect([exit, removed]).toEqual([2, []])
   expect(output.match(/would delete +cp1 +snapshot/g)).toHaveLength(30)
   expect(output).toMatch(
-    /would destroy +cp1 +its disk, with any volumes.*\n\nChecked: .* 1 loss of data - newest backup: none/,
+    /would destroy +cp1 +its disk, with any volumes.*\nNewest backup: none.*\n\nChecked: cp1 would be removed/,
   )
   expect(readFileSync(join(folder, 'report.html'), 'utf8')).toContain('would destroy</b><td>cp1<td>its disk')
   expect(JSON.parse(readFileSync(join(folder, 'plan.json'), 'utf8')).losses).toMatchObject([{ host: 'cp1' }])

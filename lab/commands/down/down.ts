@@ -1,14 +1,13 @@
+import { conclude, reportBlocker } from '../../../engine/play/closing.ts'
 import { hasLabToRemove } from '../../../engine/play/confirm.ts'
-import { diskLoss, hostsToRemove, sharedTarget } from '../../../engine/play/hosts.ts'
+import { diskLoss, hostsToRemove } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
-import type { HostLoss } from '../../../engine/report/events.ts'
+import { counted, formatNameRanges } from '../../../engine/report/text.ts'
 import { listCheckpoints } from '../../../engine/state/layout.ts'
-import { checkpointLoss } from '../../state/checkpoints.ts'
+import { listLossesOfDown } from '../../state/losses.ts'
 import { removeExportMarkers } from '../../steps/storage/export-move.ts'
 import { findDiskLosses, findEtcdLosses } from '../../steps/storage/host-data.ts'
-
-const keys: HostLoss = { host: sharedTarget, what: 'its keys and certificates on this machine', consent: 'yes' }
 
 /** Lists what `down` destroys, and asks for the lab's name. */
 export const confirmDown = (): Step =>
@@ -23,14 +22,39 @@ export const confirmDown = (): Step =>
       const disks = skipsDiskInspection ? hosts.map(host => diskLoss(host, 'yes')) : await findDiskLosses(run, hosts)
       const place = options.yes || options.check ? undefined : await run.provider.place?.()
       const reason = `This removes ${limited ? `${hosts.join(', ')} from ` : ''}the lab ${lab.name}${place ? `, in ${place}` : ''}.`
-      const shared = limited ? [] : [keys, ...listCheckpoints(run.stateFolder).map(checkpointLoss)]
+      const shared = listLossesOfDown(run, hosts)
       await run.consent([...disks, ...(await findEtcdLosses(run, hosts)), ...shared], {
         reason,
         byName: true,
       })
+      conclude(run, describeRemoval(run, hosts))
       removeExportMarkers(run, hosts)
       // The loss checks and any backup have opened connections to hosts that are about to be removed.
       await run.lease?.release()
       await run.disconnect()
+    },
+  })
+
+function describeRemoval({ lab, options, isPartial, stateFolder }: Run, hosts: readonly string[]): string {
+  const verb = options.check ? 'would be' : isPartial && hosts.length > 1 ? 'are' : 'is'
+  if (isPartial) return `${formatNameRanges(hosts) || 'no host'} ${verb} removed from the lab "${lab.name}"`
+  const { length: checkpoints } = listCheckpoints(stateFolder)
+  const parts = [
+    hosts.length > 0 && counted(hosts.length, 'host'),
+    checkpoints > 0 && counted(checkpoints, 'checkpoint'),
+  ]
+  const contents = parts.filter(Boolean).join(' and ')
+  return `the lab "${lab.name}" ${verb} removed${contents && `, with its ${contents}`}`
+}
+
+/** If the provider's program does not answer, a plan has only unknowns. This names the cause, such as a stopped daemon. */
+export const explainUnknowns = (): Step =>
+  defineStep({
+    title: 'Explain what is unknown',
+    async perform(run: Run): Promise<void> {
+      if (!run.options.check || ![...run.counts.values()].some(({ unknown }) => unknown > 0)) return
+      // The explanation must not fail the plan, and what blocks only the creation of hosts does not matter here.
+      const blockers = (await run.provider.findBlockers?.().catch(() => undefined)) ?? []
+      for (const blocker of blockers) if (/^tool-|daemon/.test(blocker.code)) reportBlocker(run, blocker)
     },
   })

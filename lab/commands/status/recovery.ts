@@ -13,21 +13,27 @@ export async function adviseRecovery(run: Run): Promise<void> {
   const checkpoint = findNewestCheckpoint(run.stateFolder)
   if (checkpoint) {
     const revert = commandFor(run.lab, 'checkpoint', 'revert', checkpoint.name)
-    offerRecovery(run, revert, `newest checkpoint: ${describeAge(Date.now() - checkpoint.time)}`)
+    offerRecovery(run, revert, `newest checkpoint, ${describeAge(Date.now() - checkpoint.time)}`)
   }
   // The advice must not hide the failure itself.
   const backup = await run.gate.newestBackup().catch(() => undefined)
   if (!backup?.file) return
   const restore = commandFor(run.lab, 'restore', backup.file, ...(backup.key ? ['--key', backup.key] : []))
-  offerRecovery(run, restore, `newest backup: ${backup.summary}`)
+  offerRecovery(run, restore, `newest backup, ${backup.summary}`)
 }
 
 /** An image that does not build, or a manifest that is refused, is corrected in its file. */
 function mayBeDamaged(run: Run): boolean {
   if (!hasHosts(run) || run.heldBy || run.gate.isRestoring) return false
+  if (run.options.traits?.buildsLab && hasFailedOutsideLab(run)) return false
   if (run.failures.size === 0) return [...run.found.values()].some(({ is }) => is === 'running')
   return [...run.failures].some(([target, exit]) => run.found.has(target) || exit === exitCode.unreachable)
 }
+
+/** Before it came to the hosts, on this machine, or at a line of the user's files. */
+const hasFailedOutsideLab = ({ found, counts, reportedFailures }: Run): boolean =>
+  ![...found.keys()].some(host => counts.has(host)) ||
+  reportedFailures.every(({ place = '' }) => /^this machine$|:\d+:\d+$/.test(place))
 
 function findNewestCheckpoint(stateFolder: string): { readonly name: string; readonly time: number } | undefined {
   const store = new CheckpointStore(stateFolder)

@@ -57,13 +57,13 @@ function inventoryOf(ports: Readonly<Record<string, number>>): string {
 it('waits for all hosts before it ends', async () => {
   const [worker1 = 0, worker2 = 0] = others.map(({ port }) => port)
   const inventory = inventoryOf({ cp: sshd.port, worker1, worker2 })
-  const child = spawn(process.execPath, [zx, program, '--inventory', inventory], {
+  const child = spawn(process.execPath, [zx, program, '--json', '--inventory', inventory], {
     env: { PATH: process.env.PATH, ...env },
   })
   const [stdout, stderr, [exit]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'exit')])
   // One per host for its facts; the control plane's includes the request for the cluster.
-  expect(stdout, stderr).toContain('3 round trips')
-  expect(stdout).toMatch(/The lab seen is not ready\n +cause +There is no cluster\n/)
+  expect(stdout, stderr).toContain('"roundTrips":3,')
+  expect(stderr).toMatch(/The lab seen is not ready\n +cause +There is no cluster\n/)
   expect(exit).toBe(69)
 })
 

@@ -38,7 +38,7 @@ it('down revokes client credentials, announces it, and does not print them', asy
   const real = await down('--yes')
   expect([real.exit, existsSync(file), existsSync(join(folder, 'config/andamio/entered'))]).toEqual([0, false, false])
   for (const { output } of [check, real]) {
-    expect(output).toContain('operator-file')
+    expect(output).toMatch(/removed?\s[^:]*file-manager\.json/)
     expect(output).not.toContain('a token of clients')
   }
 })

@@ -27,18 +27,20 @@ async function noticesOf(variant: string, changed: number, check = false): Promi
 
 it("suggests commands with the lab's inventory and the address of a node", async () => {
   expect(await noticesOf('advanced2', 1)).toEqual([
-    "Next:\n`npx zx playbooks/status.mjs --inventory 'my lab.yaml'` for what is there\n" +
-      "`npx zx playbooks/kubectl.mjs --inventory 'my lab.yaml' get pods` for kubectl\n" +
-      "`npx zx playbooks/kubeconfig.mjs --inventory 'my lab.yaml' --merge` for your own kubectl and Helm\n" +
-      '`npx clienteFileManager 192.0.2.10`, or any other node, for the file manager',
+    'cp',
+    expect.stringMatching(/^Kubernetes 1\.[\d.]+ with containerd [\d.]+ and Flannel [\d.]+$/),
+    expect.stringContaining('file-manager'),
+    "`npx zx playbooks/status.mjs --inventory 'my lab.yaml'` for the state of hosts and pods",
+    expect.stringMatching(/^`eval "\$\(npx zx \w+\/env.mjs --inventory 'my lab.yaml'\)"` for kubectl/),
+    '`npx clienteFileManager 192.0.2.10`, or any other node, for the file manager',
   ])
 })
 
 it('does not mention the file manager if the lab has none', async () => {
-  expect((await noticesOf('none', 1)).join()).toMatch(/kubectl and Helm$/)
+  expect((await noticesOf('none', 1)).join()).toMatch(/kubectl and Helm in this terminal$/)
 })
 
 it('suggests nothing if nothing has changed, or in check mode', async () => {
   expect(await noticesOf('advanced2', 0)).toEqual([])
-  expect(await noticesOf('advanced2', 1, true)).toEqual([])
+  expect((await noticesOf('advanced2', 1, true)).join()).not.toContain('`')
 })

@@ -1,63 +1,103 @@
 import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { conclude, suggest, summarize } from '../../../engine/play/closing.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
+import type { Options } from '../../../engine/play/options.ts'
 import { loopback } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import { hasHosts } from '../../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { counted } from '../../../engine/report/text.ts'
 import { pickControlPlane } from '../../../kube/api/cluster.ts'
 import type { Service } from '../../../kube/api/objects.ts'
+import { isTerminalLab } from '../../../kube/terminal.ts'
 import { findWebAccess, forwardCommand, isForwardingAll } from '../../daemons/background-forward.ts'
 import { clientPorts, listServices, usageHints } from '../../inventory/client-ports.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
 import { hasCluster } from '../../inventory/own-roles.ts'
+import { envCommand } from '../../inventory/selected-inventory.ts'
+import { summarizeLab } from './overview.ts'
 
-/** Prints, after a run that has changed something, the commands to start using the lab. */
-export const whatNow = (): Step =>
+/** The order of the next commands, of which only the first three are printed. */
+export const ranks = { access: 1, kubectl: 2, stop: 3, logs: 4, status: 5 } as const
+
+/**
+ * Says what the lab consists of and how to start using it, if the run has changed something. With the options of `up`,
+ * it also gives the outcome.
+ */
+export const whatNow = (up?: Options): Step =>
   defineStep({
     title: 'Print the next commands',
     async perform(run: Run): Promise<void> {
-      if (hasCluster(run.lab)) for (const { use } of systemsIn(run)) if (use.warning) run.remind(use.warning)
-      const changed = [...run.counts].some(([target, count]) => target !== sharedTarget && count.changed > 0)
-      if (run.options.check || !changed || !hasCluster(run.lab)) return
-      if (run.isPartial) {
-        const text = `Next: ${commandFor(run.lab, 'up')} without --limit, --only and --skip, for what was left out, such as the NFS export.`
-        run.emit({ type: 'notice', level: 'info', text, closing: true })
-        return
-      }
-      const lines = [
-        'Next:',
-        ...(run.lab.manualCluster
-          ? [hint(commandFor(run.lab, 'ssh', pickControlPlane(run)), 'for kubeadm, which you run')]
-          : []),
-        hint(commandFor(run.lab, 'status'), 'for what is there'),
-        ...(run.lab.manualCluster ? [] : await clusterHints(run)),
-        ...(run.lab.provider === 'local' ? [hint(commandFor(run.lab, 'stop'), 'before you log out or shut down')] : []),
-      ]
-      run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true })
+      const { lab, options } = run
+      if (up) conclude(run, describeOutcome(run, up))
+      if (up && options.check) suggestApplying(run, up)
+      if (up?.values.app !== undefined) return
+      if (hasCluster(lab)) for (const { use } of systemsIn(run)) if (use.warning) run.remind(use.warning)
+      for (const [label, text] of Object.entries(run.provider.describeTerms?.() ?? {})) summarize(run, label, text, 1)
+      if (![...run.counts].some(([target, { changed }]) => target !== sharedTarget && changed > 0)) return
+      if (!run.isPartial) summarizeLab(run)
+      if (options.check || !hasCluster(lab)) return
+      if (run.isPartial) suggest(run, commandFor(lab, 'up'), 'for what was left out, such as the NFS export')
+      else await suggestUse(run)
     },
   })
 
-/** The quotes show where the command ends, as in the systems' hints. */
-const hint = (command: string, purpose: string): string => `\`${command}\` ${purpose}`
+const sumOf = ({ counts }: Run, column: 'changed' | 'unknown'): number =>
+  [...counts.values()].reduce((sum, count) => sum + count[column], 0)
 
-const clusterHints = async (run: Run): Promise<readonly string[]> => [
-  hint(commandFor(run.lab, 'kubectl', 'get', 'pods'), 'for kubectl'),
-  hint(commandFor(run.lab, 'kubeconfig', '--merge'), 'for your own kubectl and Helm'),
-  ...(await reachableHints(run)),
-]
+function describeOutcome(run: Run, { values: { app } }: Options): string {
+  const lab = `${run.isPartial ? 'the selected part of ' : ''}the lab "${run.lab.name}"`
+  const subject = app === undefined ? lab : `the app ${app}`
+  const [changed, unknown] = [sumOf(run, 'changed'), sumOf(run, 'unknown')]
+  if (changed + unknown === 0) return `${subject} is up to date`
+  if (!run.options.check) return `${subject} is up, after ${counted(changed, 'change')}`
+  if (!hasHosts(run)) return `up would build ${subject}`
+  const unread = unknown > 0 ? `; ${counted(unknown, 'setting')} cannot be read yet` : ''
+  return `up would make ${counted(changed, 'change')} to ${subject}${unread}`
+}
+
+/** The command has the options that decide what the plan contains. */
+function suggestApplying(run: Run, options: Options): void {
+  if (sumOf(run, 'changed') + sumOf(run, 'unknown') === 0) return
+  const { out, values, extra } = options
+  const flags = [...(values.app === undefined ? [] : ['--app', values.app]), ...(extra.update ? ['--update'] : [])]
+  if (out !== undefined) suggest(run, commandFor({}, 'up', '--plan', out), 'to apply this plan')
+  // A variable may hold a password.
+  else if (!options.var?.length)
+    suggest(run, commandFor({ asked: { ...options, ...run.lab.asked } }, 'up', ...flags), 'to apply this plan')
+}
+
+async function suggestUse(run: Run): Promise<void> {
+  const { lab } = run
+  if (lab.provider === 'local') suggest(run, commandFor(lab, 'stop'), 'before you log out or shut down', ranks.stop)
+  if (run.provider.bill) suggest(run, commandFor(lab, 'stop'), 'to pay only for the disks', ranks.stop)
+  suggest(run, commandFor(lab, 'status'), 'for the state of hosts and pods', ranks.status)
+  if (lab.manualCluster)
+    return suggest(run, commandFor(lab, 'ssh', pickControlPlane(run)), 'for kubeadm, which you run', ranks.access)
+  if (isTerminalLab(run.stateFolder)) suggest(run, 'kubectl get pods', 'to look around', ranks.kubectl)
+  else suggest(run, envCommand(lab), 'for kubectl and Helm in this terminal', ranks.kubectl)
+  await summarizeAccess(run)
+}
+
+/** For addresses on this machine, unless they work already. */
+export async function suggestForward(run: Run): Promise<void> {
+  if (!(await isForwardingAll(run))) suggest(run, forwardCommand(run), 'first, for the addresses above', ranks.access)
+}
 
 /** With `externalTrafficPolicy: Local`, a node without a pod of the Service drops requests, like a firewall. */
 const answersOnEveryNode = ({ spec }: Service): boolean => spec.externalTrafficPolicy !== 'Local'
 
 /** The systems' hints, with an address that works from this machine. */
-async function reachableHints(run: Run): Promise<readonly string[]> {
+async function summarizeAccess(run: Run): Promise<void> {
   const address = run.ports.addressOf(pickControlPlane(run))
-  if (address === undefined) return []
+  if (address === undefined) return
   // The lab is complete by now: a hint must not fail the run.
   const services = await listServices(run).catch(() => [])
   const ports = clientPorts(run, services.filter(answersOnEveryNode))
   const direct = await Promise.all(ports.map(({ target, port }) => run.ports.isDirect(target, port)))
   const [isDirect, web] = [direct.every(Boolean), await findWebAccess(run)]
   const hints = usageHints(run, isDirect ? address : loopback, web)
-  if ((isDirect && !web) || (await isForwardingAll(run))) return hints
-  return [hint(forwardCommand(run), 'first, for the addresses on this machine'), ...hints]
+  if (hints.length === 0) return
+  summarize(run, 'use', hints.join('\n'), 2)
+  if (!isDirect || web) await suggestForward(run)
 }

@@ -1,5 +1,6 @@
 import { usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { suggest, summarize } from '../../../engine/play/closing.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import { loopback, toUnprivilegedPort } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -11,14 +12,15 @@ import { withBuiltImage } from '../../../kube/images/build.ts'
 import { selectedApp } from '../../../kube/systems/system.ts'
 import { allImages, buildsInLab } from '../../../roles/images/role.ts'
 import { manifestObjects } from '../../../roles/manifests/role.ts'
-import { findWebAccess, forwardCommand, isForwardingAll } from '../../daemons/background-forward.ts'
+import { findWebAccess } from '../../daemons/background-forward.ts'
 import { type ClientPort, clientPorts, listServices, serviceName } from '../../inventory/client-ports.ts'
 import { objectsOf } from '../../inventory/lab-apps.ts'
 import { chosenSystems, systems } from '../../inventory/lab-systems.ts'
-import { toBrowserUrl } from '../../inventory/web-names.ts'
+import { toBrowserUrl, type WebAccess } from '../../inventory/web-names.ts'
 import { needCluster } from '../access/login.ts'
+import { ranks, suggestForward } from '../access/what-now.ts'
 import { buildEnvironmentOf } from '../sources/mirror.ts'
-import { listRoutes, type Route, tryRoute } from './app-addresses.ts'
+import { listRoutes, type Outcome, type Route, tryRoute } from './app-addresses.ts'
 
 /** For `up --app`, which installs nothing else: throws unless the cluster and the app's required systems exist. */
 export const needPlatform = (): Step =>
@@ -76,7 +78,7 @@ export const buildAhead = (): Step =>
     },
   })
 
-/** Prints the apps' addresses and responses, with the NodePorts that the cluster has assigned. */
+/** Tries every address of the apps, and prints the best one of each; with `--verbose`, all. */
 export const appAddresses = (): Step =>
   defineStep({
     title: 'Print the addresses of the apps',
@@ -91,30 +93,40 @@ export const appAddresses = (): Step =>
         const names = (objects.filter(({ kind }) => kind === 'Service') as KubeObject[] as Service[]).map(serviceName)
         const services = live.filter(service => names.includes(serviceName(service)))
         const addresses = [...(await listNodePorts(run, services)), ...(await listIngresses(run, objects))]
-        const exposed = await Promise.all(addresses.map(address => tryAddress(run, system.name, address)))
+        const tried = await Promise.all(addresses.map(address => tryAddress(run, system.name, address)))
+        const forwards = services.slice(0, 5).flatMap(service => describeForward(run, service))
         const lines = [
           `App ${system.name}:`,
-          ...(exposed.length > 0 ? exposed : services.slice(0, 5).flatMap(service => describeForward(run, service))),
+          ...(tried.length > 0 ? tried.map(describeTried) : forwards),
           ...addresses.flatMap(({ command }) => (command ? `without /etc/hosts: ${command}` : [])).slice(0, 1),
-          ...(await describeBrowserUrls(run, objects)),
-          `${commandFor(run.lab, 'logs', system.name)} for its logs`,
+          ...new Set(addresses.flatMap(({ browserUrl }) => (browserUrl ? `${browserUrl} in a browser` : []))),
         ]
-        run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true })
+        const label = `app ${system.name}`
+        const entry = { kind: 'detail', key: label } as const
+        run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true, entry })
+        const [best] = tried.toSorted((one, other) => rankAddress(one) - rankAddress(other))
+        summarize(run, label, best ? describeBest(best, tried.length) : (forwards[0] ?? 'has no address'), 3)
+        if (best?.browserUrl || best?.isForwarded) await suggestForward(run)
+        suggest(run, commandFor(run.lab, 'logs', system.name), 'for its logs', ranks.logs)
       }
     },
   })
 
-async function describeBrowserUrls(run: Run, objects: readonly AnyObject[]): Promise<readonly string[]> {
-  const routes = listRoutes(objects, manifestObjects(run.view(sharedTarget)))
-  const web = routes.length > 0 && (await findWebAccess(run))
-  if (!web) return []
-  const urls = routes.flatMap(({ host = 'localhost', path = '' }) => {
-    if (host === 'localhost') return `http://localhost:${web.port}${path}`
-    // A single label would be taken for a name in the lab's domain.
-    return host.includes('.') ? `${toBrowserUrl(host, web)}${path}` : []
-  })
-  const condition = (await isForwardingAll(run)) ? '' : `, after ${forwardCommand(run)}`
-  return [...new Set(urls)].map(url => `${url} in a browser${condition}`)
+/** Best is an address that serves a page; then a name for the browser; last, one that needs a line in /etc/hosts. */
+const rankAddress = ({ outcome, browserUrl, needsHostsFile }: TriedAddress): number =>
+  (outcome.isFailure ? 20 : /^[23]/.test(outcome.text) ? 0 : 10) + (browserUrl ? 0 : needsHostsFile ? 2 : 1)
+
+const describeTried = ({ url, remark, outcome }: TriedAddress): string => `${url}${remark} (${outcome.text})`
+
+function describeBest({ url, browserUrl, needsHostsFile, remark, outcome }: TriedAddress, count: number): string {
+  const others = count > 1 ? `; ${count - 1} more with --verbose` : ''
+  return `${browserUrl ?? (needsHostsFile ? url + remark : url)} (${outcome.text})${others}`
+}
+
+function browserUrlOf({ host = 'localhost', path = '' }: Route, web: WebAccess): string | undefined {
+  if (host === 'localhost') return `http://localhost:${web.port}${path}`
+  // A single label would be taken for a name in the lab's domain.
+  return host.includes('.') ? `${toBrowserUrl(host, web)}${path}` : undefined
 }
 
 interface Address {
@@ -125,10 +137,17 @@ interface Address {
   readonly route: Route
   /** For a user who may not edit /etc/hosts. */
   readonly command?: string
+  /** The same page through `forward`, which needs no setup. */
+  readonly browserUrl?: string | undefined
+  readonly isForwarded: boolean
+  readonly needsHostsFile?: boolean
 }
 
-/** Returns the address's line, and warns if it fails. */
-async function tryAddress(run: Run, app: string, { url, remark, via, route }: Address): Promise<string> {
+type TriedAddress = Address & { readonly outcome: Outcome }
+
+/** Sends a request, and warns if it fails. */
+async function tryAddress(run: Run, app: string, address: Address): Promise<TriedAddress> {
+  const { url, via, route } = address
   const hasChanged = [...run.counts.values()].some(({ changed }) => changed > 0)
   const { text, isFailure } = await tryRoute(
     () => run.ports.connect(via.target, via.port),
@@ -140,7 +159,7 @@ async function tryAddress(run: Run, app: string, { url, remark, via, route }: Ad
     const next = `Compare the paths and ports of its Service and its Ingress or route with what the pods serve: ${commandFor(run.lab, 'logs', app)}`
     run.emit({ type: 'notice', level: 'warning', text: `${app}: GET ${url} failed: ${text}\n${next}` })
   }
-  return `${url}${remark} (${text})`
+  return { ...address, outcome: { text, isFailure } }
 }
 
 const afterForward = (run: Run): string => `, while ${commandFor(run.lab, 'forward')} runs`
@@ -157,13 +176,16 @@ async function listNodePorts(run: Run, services: readonly Service[]): Promise<re
     url: `http://${address}:${via.port}`,
     remark: ` for ${via.description}${condition}`,
     via,
+    isForwarded: !isDirect,
     route: { scheme: 'http', host: address },
   }))
 }
 
 async function listIngresses(run: Run, objects: readonly AnyObject[]): Promise<readonly Address[]> {
   const addresses: Address[] = []
-  for (const route of listRoutes(objects, manifestObjects(run.view(sharedTarget)))) {
+  const routes = listRoutes(objects, manifestObjects(run.view(sharedTarget)))
+  const web = routes.length > 0 ? await findWebAccess(run) : undefined
+  for (const route of routes) {
     const { scheme, host, path = '/' } = route
     const via = clientPorts(run, []).find(({ port }) => port === (scheme === 'https' ? 443 : 80))
     if (!via) continue
@@ -178,6 +200,9 @@ async function listIngresses(run: Run, objects: readonly AnyObject[]): Promise<r
       url,
       remark,
       via,
+      browserUrl: web && browserUrlOf(route, web),
+      isForwarded: !isDirect,
+      needsHostsFile: host !== undefined,
       ...(host && !isDirect && { command }),
       route: { ...route, host: host ?? address },
     })
@@ -188,5 +213,7 @@ async function listIngresses(run: Run, objects: readonly AnyObject[]): Promise<r
 function describeForward(run: Run, service: Service): readonly string[] {
   const { clusterIP, ports: [first] = [] } = service.spec
   if (!first || !clusterIP || clusterIP === 'None') return []
-  return [`${commandFor(run.lab, 'forward', `8080:${serviceName(service)}:${first.port}`)} for http://${loopback}:8080`]
+  return [
+    `http://${loopback}:8080, after: ${commandFor(run.lab, 'forward', `8080:${serviceName(service)}:${first.port}`)}`,
+  ]
 }

@@ -32,7 +32,7 @@ it("down stops the mirror's servers even if the inventory has `source: upstream`
   await startDaemon({ ...server, title: 'The apt server', command, settings: [], isReady: async () => true }, signal)
   try {
     const env = { XDG_STATE_HOME: join(folder, 'state'), XDG_CACHE_HOME: join(folder, 'cache') }
-    const { exit, stdout, stderr } = await runInProcess('down', ['--inventory', inventory, '--yes'], env)
+    const { exit, stdout, stderr } = await runInProcess('down', ['--inventory', inventory, '--yes', '--verbose'], env)
     expect(stdout, stderr).toContain('mirror-server')
     expect(exit).toBe(0)
     expect(await isDaemonRunning(server)).toBe(false)

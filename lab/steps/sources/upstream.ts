@@ -1,10 +1,12 @@
 // Checks upstream before a host is created, and reports all findings together.
+
 import { withTimeout } from '../../../engine/connection/failures.ts'
 import { explainRequestError, findProxy } from '../../../engine/connection/proxy.ts'
 import { AndamioError } from '../../../engine/errors.ts'
 import { loadExistingCa } from '../../../engine/pki/authority.ts'
 import { CheckFailed } from '../../../engine/play/checks.ts'
-import { describeBlocker, sharedTarget, throwIfBlocked } from '../../../engine/play/hosts.ts'
+import { reportBlocker } from '../../../engine/play/closing.ts'
+import { sharedTarget, throwIfBlocked } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { failureOf } from '../../../engine/play/stop.ts'
@@ -49,7 +51,7 @@ export function needUpstream(): Step {
       if (traits?.checksAll) return reportChecks(run, results)
       const failure = combine(results.flatMap(({ failures = [] }) => failures))
       if (failure && !check) throw new AndamioError(failure)
-      if (failure) run.remind(describeBlocker(failure))
+      if (failure) reportBlocker(run, failure)
     },
   })
 }
@@ -95,7 +97,7 @@ export async function isOfflineDryRun(run: Run): Promise<boolean> {
   const result: unknown = await readUpstream(run).catch(error => error)
   run.signal.throwIfAborted()
   if (!(result instanceof UpstreamUnreachable)) return false
-  run.remind(describeBlocker(result.failure))
+  reportBlocker(run, result.failure)
   return true
 }
 

@@ -190,6 +190,9 @@ export class Rig {
         : [],
     )
     const calls = this.proxy.calls.slice(before)
+    const blockers = events.flatMap(event =>
+      event.type === 'notice' && event.entry?.kind === 'blocker' ? event.text : [],
+    )
     const earlyExitReminders = run.earlyExitReminders.flatMap(tell => tell() ?? [])
     return {
       killed: killed.signal.aborted,
@@ -197,7 +200,7 @@ export class Rig {
       events,
       changed,
       calls,
-      reminders: run.reminders,
+      reminders: [...blockers, ...run.reminders],
       earlyExitReminders,
     }
   }

@@ -49,7 +49,7 @@ export async function startTraefik({ api, controlPlane }: Cluster, view: RoleVie
 
 /** What `up` prints about the apps, after a request to each address. */
 export async function printAddresses({ api, controlPlane }: Cluster, view: RoleView, isDirect = true) {
-  const printed = { info: '', warning: '' }
+  const printed = { info: '', warning: '', best: '' }
   async function connectToNode(_: string, hostPort: number) {
     const port = valuesAt(containerOf(view), 'ports').find(each => fieldAt(each, ['hostPort']) === hostPort)
     return connect(Number(fieldAt(port, ['containerPort'])), '127.0.0.1')
@@ -64,7 +64,8 @@ export async function printAddresses({ api, controlPlane }: Cluster, view: RoleV
       api: async () => present({ reader: api }),
       ports: { connect: connectToNode, isDirect: async () => isDirect, addressOf: () => '10.55.0.12' },
       emit(event) {
-        if (event.type === 'notice') printed[event.level] += `${event.text}\n`
+        if (event.type === 'notice')
+          printed[event.entry?.kind === 'summary' ? 'best' : event.level] += `${event.text}\n`
       },
     }),
   )

@@ -1,0 +1,49 @@
+// What a lab consists of, for the end of `up` and of its plan.
+import type { InventoryHost, LabHosts } from '../../../engine/inventory/lab.ts'
+import { summarize } from '../../../engine/play/closing.ts'
+import type { Run } from '../../../engine/play/run.ts'
+import { counted, formatNameRanges, gibibytes, truncateList } from '../../../engine/report/text.ts'
+import { sizeToBytes } from '../../../engine/state/layout.ts'
+import { pickControlPlane } from '../../../kube/api/cluster.ts'
+import { softwareOf } from '../../../kube/lab-versions.ts'
+import { desiredVersion, pinnedVersion } from '../../../kube/source.ts'
+import { minorOf } from '../../../kube/versions.ts'
+import { nfsServer } from '../../../roles/nfs-server/role.ts'
+import { systemsIn } from '../../inventory/lab-systems.ts'
+import { hasCluster } from '../../inventory/own-roles.ts'
+
+export function summarizeLab(run: Run): void {
+  const { lab } = run
+  summarize(run, 'hosts', describeHosts(lab))
+  if (!hasCluster(lab)) return
+  const view = run.view(pickControlPlane(run))
+  // Without a pin, upstream gives a host the newest patch version.
+  const isExact = lab.source === 'mirror' || pinnedVersion(view) !== undefined
+  const version = isExact ? desiredVersion(view) : minorOf(desiredVersion(view))
+  const { versions, createdWith } = softwareOf(view)
+  const runtime = `containerd ${minorOf(createdWith.containerd)}`
+  if (lab.manualCluster) {
+    summarize(run, 'cluster', `yours to build, with kubeadm ${version} and ${runtime}`)
+    return
+  }
+  summarize(run, 'cluster', `Kubernetes ${version} with ${runtime} and Flannel ${versions.flannel}`)
+  const exports = view.lab.hostsOf('storage').map(host => `${host} exports ${view.lab.varsOf(host, nfsServer).path}`)
+  if (exports.length > 0) summarize(run, 'storage', `${exports.join(', ')}; the nodes mount it with nfs-common`)
+  const names = systemsIn(run).map(({ system }) => system.name)
+  if (names.length > 0) summarize(run, 'runs', names.join(', '))
+}
+
+/** `cp (2 CPUs, 3 GiB), worker1-3 (each 1 CPU, 2 GiB)`. */
+function describeHosts({ hosts }: LabHosts): string {
+  const groups = [...new Set(hosts.map(describeSize))].map(size => {
+    const names = hosts.filter(host => describeSize(host) === size).map(({ name }) => name)
+    const listed = truncateList(formatNameRanges(names).split(', '), 8).join(', ')
+    return size === '' ? listed : `${listed} (${names.length > 1 ? 'each ' : ''}${size})`
+  })
+  return groups.join(', ')
+}
+
+const describeSize = ({ size: { type, cpus, memory } }: InventoryHost): string =>
+  [type, typeof cpus === 'number' && counted(cpus, 'CPU'), typeof memory === 'string' && gibibytes(sizeToBytes(memory))]
+    .filter(Boolean)
+    .join(', ')
