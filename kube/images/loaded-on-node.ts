@@ -80,6 +80,9 @@ export function listObsoleteReferences(found: NodeImages, { images, obsolete }: 
   return [...new Set([...names, ...ids])]
 }
 
+/** ctr has no command for a garbage collection, but the deletion of a lease can wait for one. */
+const gcScript = 'export CONTAINERD_NAMESPACE=k8s.io; ctr leases delete --sync "$(ctr leases create)"'
+
 /** Pulls the layers that the node lacks, and leaves the image's name as it is. A registry may still be starting. */
 export async function pullLoaded(on: HostWriter, image: ImageVersion): Promise<void> {
   const name = shortenName(image.name)
@@ -88,8 +91,9 @@ export async function pullLoaded(on: HostWriter, image: ImageVersion): Promise<v
   case $pause:$error in [0-9]:*'connection re'*) sleep $pause ;; *) echo "$error" >&2; exit 1 ;; esac
 done`
   on.waiting(`image ${name}`, limitSeconds)
-  await on.run(script, { what: `pull ${name}`, timeoutSeconds: limitSeconds }).catch((error: unknown) => {
+  await on.run(script, { what: `pull ${name}`, timeoutSeconds: limitSeconds }).catch(async (error: unknown) => {
     if (!hasCode(error, 'command-failed')) throw error
+    await on.run(gcScript, { what: 'delete partial layers' }).catch(() => undefined)
     const next = /no space left/i.test(outputOf(error).join())
       ? `Give ${on.host} a larger disk, or remove other images`
       : `Check that containerd runs on ${on.host}, and that it reaches the lab's registry`

@@ -10,6 +10,7 @@ import { afterAll, beforeAll, expect } from 'vitest'
 import { $ } from 'zx'
 import { tar } from '../../engine/archive/tar.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
+import { cacheFolder } from '../../engine/play/folders.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
 import { sha256 } from '../../engine/resources/content.ts'
@@ -19,6 +20,9 @@ import { parseName, readLoaded, replaceImages, writeLoaded } from '../../kube/im
 import { registryGcScript } from '../../kube/registry/builds.ts'
 import { labRegistry, registryAccess } from '../../kube/registry/identity.ts'
 import { distributeLoadedImages } from '../../lab/steps/sources/loaded-images.ts'
+import { buildMirror } from '../../mirror/build-mirror.ts'
+import { containerdPrograms } from '../../mirror/go-modules.ts'
+import { folderOf } from '../../mirror/step-key.ts'
 import { failureWith, makeOperator } from '../support/builder/operator.ts'
 import { type NativeHost, startNativeHosts } from '../support/native-host.ts'
 import { noticesOf, startCommand } from '../support/run-playbook.ts'
@@ -41,6 +45,7 @@ const stateFolder = join(env.XDG_STATE_HOME, 'andamio/e2e-builder')
 const [inventory, sources] = [join(folder, 'images.yaml'), join(folder, 'Prácticas 1')]
 const hub = `${two.address}:5002`
 const certs = '/etc/containerd/certs.d'
+const content = '/var/lib/containerd/io.containerd.content.v1.content'
 const ctr = ['ctr', '--namespace', 'k8s.io', 'images']
 
 const start = (...args: string[]) =>
@@ -108,6 +113,14 @@ function saveLarge(megabytes: number): string {
 beforeAll(async () => {
   const install = 'apt-get install -qy --no-install-recommends containerd docker-registry >/dev/null'
   await Promise.all(hosts.map(host => host.sh(install)))
+  // One node keeps Debian's containerd, and the other gets that of a lab.
+  await buildMirror({ cacheFolder: cacheFolder(), emit() {}, signal: new AbortController().signal }, [
+    containerdPrograms,
+  ])
+  const programs = await folderOf(cacheFolder(), containerdPrograms)
+  await two.sh(sh`systemctl stop containerd; rm /etc/containerd/config.toml; mount -t tmpfs tmpfs ${content}`)
+  await $`tar -cC ${programs} containerd ctr | ssh -F ${sshConfig} two sudo tar -xC /usr/bin`
+  await two.sh('systemctl start containerd')
   await one.sh('mount -t tmpfs -o size=40m tmpfs /var/lib/docker-registry; mkdir /etc/kubernetes')
   expect((await installRegistry({ images: { names: [] } })).exit).toBe(0)
   const vars = { upstream: { registries: { 'docker.io': { mirror: `http://${hub}` } } } }
@@ -200,10 +213,9 @@ step('up repairs what is missing or differs, and the removal of old builds keeps
 
 step('the earlier image stays after a full disk of the registry or of a node, and after Ctrl-C', async () => {
   expect(failureWith('push-failed', await start('load', saveLarge(45)).done).cause).toContain('free space')
-  const ingest = '/var/lib/containerd/io.containerd.content.v1.content/ingest'
-  await two.sh(sh`mount -t tmpfs -o size=1m tmpfs ${ingest}`)
+  await two.sh(sh`mount -o remount,size=3m ${content}`)
   expect(failureWith('command-failed', await start('load', saveLarge(5)).done).next).toContain('larger disk')
-  await two.sh(sh`umount --lazy ${ingest}`)
+  expect(await two.sh(sh`find ${content} -size +1M; mount -o remount,size=50m ${content}`)).toBe('')
   const loading = start('load', saveLarge(20))
   await loading.until(event => event.type === 'play.start')
   loading.kill('SIGINT')
