@@ -4,7 +4,7 @@ import { command } from './lib/playbook.mjs'
 
 await command('image', {
   details: 'Pods use it under its name, on every node and with every pull policy. A build needs no Docker.',
-  uses: ['inventory', 'verbose', 'json', 'execLog'],
+  uses: ['inventory', 'yes', 'verbose', 'json', 'execLog'],
   args: [{ name: 'action', help: 'list (default), build, load or remove', required: false }],
   rest: { name: 'what', help: 'the folder to build, or the images or archives to load, or the images to remove' },
   extraOptions: [

@@ -5,10 +5,13 @@ import { type Answer, present, type Resource } from '../../engine/resource/resou
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { registryGcScript } from '../registry/builds.ts'
 import { registry } from '../registry/target.ts'
-import { type ImageVersion, loadedPrefix, locateInRegistry, shortenName } from './loaded.ts'
+import { type ImageVersion, type LoadedRecord, loadedPrefix, locateInRegistry, shortenName } from './loaded.ts'
 
 /** Digests by the folder of a tag or of a manifest, relative to `repositories`. */
 type Links = Readonly<Record<string, string>>
+
+/** An image is pushed under this tag, whose index in the registry then shows what an interrupted run has left. */
+export const stagingTag = '_andamio-staging'
 
 const repositoriesIn = (folder: string): string => `${folder}/docker/registry/v2/repositories`
 
@@ -20,8 +23,7 @@ function foldersOf({ name, digest }: ImageVersion): { readonly tag: string; read
 
 export const linksScript = (folder: string): string => sh`[ -d ${repositoriesIn(folder)}/${loadedPrefix} ] || exit 0
 cd ${repositoriesIn(folder)} &&
-  find ${loadedPrefix} '(' -path '*/_manifests/tags/*/current/link' -o -path '*/_manifests/revisions/*/link' ')' \
-    -exec awk '{ print FILENAME, $0 }' {} +`
+  find ${loadedPrefix} -path '*/_manifests/*/link' -type f -exec awk '{ print FILENAME, $0 }' {} +`
 
 const parseLinks = (output: string): Links =>
   Object.fromEntries(
@@ -32,15 +34,33 @@ const parseLinks = (output: string): Links =>
 export const isStored = (output: string, image: ImageVersion): boolean =>
   foldersOf(image).manifest in parseLinks(output)
 
-/** Points each tag to its image, which must have been pushed, and deletes all other loaded images. */
-export function loadedInRegistry(folder: string, images: readonly ImageVersion[]): Resource<Links> {
+/** The folders of obsolete and staged images. Images that the record does not know stay: it may be an old copy. */
+function listUnused(links: Links, { images, obsolete }: LoadedRecord): readonly string[] {
   const needed = images.flatMap(image => Object.values(foldersOf(image)))
+  const paths = Object.keys(links).filter(path => !needed.includes(path))
+  const tags = paths.filter(path => /\/_manifests\/tags\/[^/]+$/.test(path))
+  const manifestOf = (path: string) =>
+    path.replace(/(?<=\/_manifests\/).*/, `revisions/${links[path]?.replace(':', '/')}`)
+  const unusedTags = tags.filter(
+    tag =>
+      tag.endsWith(`/${stagingTag}`) || obsolete.some(old => foldersOf(old).tag === tag && old.digest === links[tag]),
+  )
+  const tagged = tags.filter(tag => !unusedTags.includes(tag)).map(manifestOf)
+  const candidates = [
+    ...obsolete.map(old => foldersOf(old).manifest),
+    ...paths.filter(path => path.includes(`/${stagingTag}/index/`)).map(manifestOf),
+  ]
+  return [...paths.filter(path => candidates.includes(path) && !tagged.includes(path)), ...unusedTags]
+}
+
+/** Points each tag to its image, which must have been pushed, and deletes the unused images. */
+export function loadedInRegistry(folder: string, record: LoadedRecord): Resource<Links> {
   function compare(current: Answer<Links>) {
     const links = current.is === 'present' ? current.state : {}
-    const tags = images.map(image => ({ ...image, before: links[foldersOf(image).tag] ?? null }))
+    const tags = record.images.map(image => ({ ...image, before: links[foldersOf(image).tag] ?? null }))
     return {
       outdated: tags.filter(({ before, digest }) => before !== digest),
-      unused: Object.keys(links).filter(path => !needed.includes(path)),
+      unused: listUnused(links, record),
     }
   }
   return {

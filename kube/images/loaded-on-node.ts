@@ -23,7 +23,8 @@ const listScript = sh`if command -v ctr >/dev/null; then ${ctr} list; fi`
 const parseList = (output: string): NodeImages =>
   Object.fromEntries([...output.matchAll(/^(\S+) +\S+ +(sha256:\w+) /gm)].map(([, name, digest]) => [name, digest]))
 
-export function loadedOnNode(record: LoadedRecord): Resource<NodeImages> {
+/** `onReplaced` gets each name that stood for another image on this node. */
+export function loadedOnNode(record: LoadedRecord, onReplaced: (name: string) => void): Resource<NodeImages> {
   const stateOf = (current: Answer<NodeImages>): NodeImages => (current.is === 'present' ? current.state : {})
   const listOutdated = (found: NodeImages) => record.images.filter(({ name, digest }) => found[name] !== digest)
   return {
@@ -55,6 +56,7 @@ export function loadedOnNode(record: LoadedRecord): Resource<NodeImages> {
         // After a power failure, the name must not stand for empty files.
         const script = sh`sync -f /var/lib/containerd
 ${ctr} tag --force ${sourceOf(image)} ${image.name} >/dev/null; ${ctr} list`
+        if (found[image.name]) onReplaced(image.name)
         found = parseList(
           await on.run(script, { what: `tag ${shortenName(image.name)}`, timeoutSeconds: limitSeconds }),
         )

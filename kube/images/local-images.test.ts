@@ -67,13 +67,11 @@ test.each([
 // The commands and the prefix `localhost/` are those of podman-save(1) and podman-build(1).
 test("takes Podman's image if Docker lacks it, under the name that was typed", async () => {
   write(archive, saveImages(['localhost/hola:latest']))
+  for (const name of ['bash', 'cat']) fake(name, `exec /bin/${name} "$@"`)
   fake('docker', 'echo "No such image" >&2; exit 1')
   await expect(open('hola')).rejects.toMatchObject({
     failure: { cause: expect.stringContaining('docker: No such image; podman: not installed') },
   })
-  fake(
-    'podman',
-    sh`case "$*" in 'image inspect '*) ;; 'save --output '*' hola:latest') /bin/cp ${archive} "$3" ;; *) exit 1 ;; esac`,
-  )
+  fake('podman', sh`case "$*" in 'image inspect '*) ;; 'save hola:latest') cat ${archive} ;; *) exit 1 ;; esac`)
   expect(await open('hola')).toMatchObject([{ names: ['hola:latest'] }])
 })

@@ -6,6 +6,7 @@ import { join, normalize, resolve } from 'node:path'
 import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
 import { lastLines } from '../../engine/connection/failures.ts'
 import { AndamioError, usageError } from '../../engine/errors.ts'
+import { sh } from '../../engine/shell/sh.ts'
 import { blobFile, type Image, readImage, readIndex } from '../registry/oci-layout.ts'
 import { assertImagePlatform, imageConfig, invalidArchive, loadImage, scanArchive, tarOptions } from './archive.ts'
 import { qualifyName, shortenName } from './loaded.ts'
@@ -56,7 +57,9 @@ export async function openLocalImages(source: string, options: OpenOptions): Pro
 async function openInEngine(engine: string, reference: string, options: OpenOptions): Promise<readonly LocalImage[]> {
   const { scratch, signal } = options
   const archive = join(await mkdtemp(join(scratch, engine)), 'image.tar')
-  const { code, stderr } = await tryTool(engine, ['save', '--output', archive, reference], {
+  // Through a pipe, because Docker's snap may not write in hidden folders.
+  const script = sh`set -o pipefail; ${engine} save ${reference} | cat >${archive}`
+  const { code, stderr } = await tryTool('bash', ['--norc', '-c', script], {
     timeoutSeconds: 1800,
     signal,
   })

@@ -206,7 +206,11 @@ step('up repairs what is missing or differs, and the removal of old builds keeps
   await one.sh(registryGcScript('/var/lib/docker-registry', []))
   expect(await up()).toEqual([])
   await two.sh(sh`${ctr} tag --force ${loaded.oci} ${parseName('hola')}; ${ctr} remove ${loaded.oci}`)
-  expect([await up({ check: true }), await up(), await up()]).toEqual([['two'], ['two'], []])
+  expect([await up({ check: true }), await up(), await up()]).toEqual([
+    ['two'],
+    ['two', expect.stringContaining('outdated hola')],
+    [],
+  ])
   await expectPage('hola', 'second')
   await expectPage(loaded.oci, 'first')
 })
@@ -223,6 +227,13 @@ step('the earlier image stays after a full disk of the registry or of a node, an
   await expectPage('hola', 'second')
   await up()
   expect(Number.parseInt(await one.sh('du -sm /var/lib/docker-registry'), 10)).toBe(1)
+})
+
+step('an old copy of the record deletes none of the images that it lacks', async () => {
+  const record = readLoaded(stateFolder)
+  await writeLoaded(stateFolder, { ...record, images: record.images.slice(0, 1) })
+  expect(await up()).toEqual([])
+  await writeLoaded(stateFolder, record)
 })
 
 step('a node that missed a removal follows at the next up', async () => {

@@ -3,6 +3,7 @@
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { suggest, summarize } from '../../../engine/play/closing.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import type { Loss } from '../../../engine/report/events.ts'
 import { type ImageVersion, shortenName, stripTag } from '../../../kube/images/loaded.ts'
 import type { ImageUser } from '../../../kube/images/users.ts'
 import { indexBy } from '../../../kube/manifest/catalog.ts'
@@ -53,9 +54,10 @@ function suggestRestarts(run: Advised, outdated: readonly ImageUser[]): void {
   }
 }
 
-export function warnOfRemoved(run: Advised, names: readonly string[], users: readonly ImageUser[]): void {
-  for (const [name, group] of indexBy(users, user => (names.includes(user.name) ? [user.name] : [])))
-    run.remind(
-      `${shortenName(name)} is still used by ${formatUsers(group)}. New containers will look for a public image of that name.`,
-    )
+/** A terminal asks only about an image that pods use. */
+export function describeRemoval(name: string, users: readonly ImageUser[]): Loss {
+  const [what, using] = [`the image ${shortenName(name)}`, formatUsers(users.filter(user => user.name === name))]
+  return using
+    ? { what, detail: `which no backup has, and is in use by ${using}`, consent: 'none' }
+    : { what, consent: 'given' }
 }

@@ -12,7 +12,7 @@ import { selectExternalImages } from '../../inventory/lab-registries.ts'
 import { distributeLoadedImages, remindOfLoadedImages } from '../../steps/sources/loaded-images.ts'
 import { findDiskLosses } from '../../steps/storage/host-data.ts'
 import { findMissingImages } from '../status/images.ts'
-import { adviseOnAdded } from './advice.ts'
+import { adviseOnAdded, describeRemoval } from './advice.ts'
 import { manageImages } from './image.ts'
 import { type CommandLine, parseRequest } from './request.ts'
 
@@ -109,6 +109,15 @@ test('names the workloads that run another image, and warns if they have pulled 
   expect(run.reminders).toEqual([])
   adviseOnAdded(run, [hola], [], users)
   expect(run.reminders).toEqual([expect.stringContaining('hola:latest from elsewhere')])
+})
+
+test('a removal asks only if pods use the image', () => {
+  const users = listImageUsers([podOf('web-5d', 'ReplicaSet', {})])
+  expect(describeRemoval(hola.name, users)).toMatchObject({
+    consent: 'none',
+    detail: expect.stringContaining('deployment/web'),
+  })
+  expect(describeRemoval(parseName('other'), users).consent).toBe('given')
 })
 
 test('status names the command for an image that is not found, unless it is loaded', async () => {

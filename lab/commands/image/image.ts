@@ -35,7 +35,7 @@ import { registryHost } from '../../steps/sources/mirror.ts'
 import { findRegistryMirrors } from '../../steps/sources/supply.ts'
 import { tryReadOn } from '../../steps/storage/host-data.ts'
 import { describeAge } from '../backup/history.ts'
-import { adviseOnAdded, warnOfRemoved } from './advice.ts'
+import { adviseOnAdded, describeRemoval } from './advice.ts'
 import { pushBuild, pushLocal, sourceOfLab } from './push.ts'
 import { type CommandLine, parseRequest } from './request.ts'
 
@@ -45,7 +45,7 @@ export function manageImages(line: CommandLine): readonly Step[] {
     const host = requireRegistryHost(run)
     if (request.action === 'list') return list(run)
     await requireRunning(run, host)
-    if (request.action === 'remove') return remove(run, request.names)
+    if (request.action === 'remove') return remove(run, host, request.names)
     await findPlatform(run)
     await add(run, host, () =>
       request.action === 'build'
@@ -135,7 +135,7 @@ async function pullOnNodes(run: Run, images: readonly LoadedImage[]): Promise<vo
   throw failed.reason
 }
 
-async function remove(run: Run, names: readonly string[]): Promise<void> {
+async function remove(run: Run, host: string, names: readonly string[]): Promise<void> {
   const record = readLoaded(run.stateFolder)
   // An interrupted removal has left its images among the obsolete ones.
   const unknown = names.find(name => ![...record.images, ...record.obsolete].some(image => image.name === name))
@@ -149,8 +149,9 @@ async function remove(run: Run, names: readonly string[]): Promise<void> {
           ? didYouMean(shortenName(unknown), known, 'there are')
           : 'It has none. If you meant another lab, give its --inventory.',
     })
+  const users = await findUsers(run)
+  await run.consent(names.map(name => ({ host, ...describeRemoval(name, users) })))
   await commit(run, replaceImages(record, names, []))
-  warnOfRemoved(run, names, await findUsers(run))
   conclude(run, `removed ${names.map(shortenName).join(', ')}`)
 }
 
@@ -165,10 +166,11 @@ async function commit(run: Run, record: LoadedRecord): Promise<void> {
     record.images.map(({ name }) => name),
   )
   const nodes = runningNodes(run)
-  await distribute(run, nodes, node => [
+  const settingsOf = (node: string) => [
     ...(isUpstream ? upstreamRegistries(run.view(node), new Late('mirrors', () => mirrors)) : []),
     otherRegistries(run.view(node)),
-  ])
+  ]
+  await distribute(run, nodes, { settingsOf })
   const others = run.hostsIn('cluster').filter(node => !nodes.includes(node))
   if (others.length > 0)
     run.remind(

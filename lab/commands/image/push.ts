@@ -12,6 +12,7 @@ import { type BuildEnvironment, createBuildFolder, withBuiltImage } from '../../
 import { compressLayers } from '../../../kube/images/compress.ts'
 import { buildContext, type ImageBuild } from '../../../kube/images/context.ts'
 import { isLabImage, type LoadedImage, locateInRegistry, parseName, shortenName } from '../../../kube/images/loaded.ts'
+import { stagingTag } from '../../../kube/images/loaded-in-registry.ts'
 import { type LocalImage, openLocalImages } from '../../../kube/images/local-images.ts'
 import { removeStore } from '../../../kube/images/store.ts'
 import { softwareOf } from '../../../kube/lab-versions.ts'
@@ -25,9 +26,6 @@ import { buildInLab } from '../../../roles/images/builder.ts'
 import { images as imagesRole, platformOf } from '../../../roles/images/role.ts'
 import { buildEnvironmentOf } from '../../steps/sources/mirror.ts'
 import { partsOfRun } from '../../steps/sources/parts.ts'
-
-/** buildah cannot push without a tag. */
-const stagingTag = '_andamio-staging'
 
 /** `up --source` may have overridden the inventory. */
 export const sourceOfLab = (run: Run): Run['lab']['source'] => partsOfRun(run).stored?.source ?? run.lab.source

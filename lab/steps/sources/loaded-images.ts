@@ -20,17 +20,28 @@ export const distributeLoadedImages = (): Step =>
   defineStep({
     title,
     async perform(run: Run): Promise<void> {
-      if (run.options.onlyRoles?.includes(nodeImages.name) !== false) await distribute(run, run.hostsIn('cluster'))
+      if (run.options.onlyRoles?.includes(nodeImages.name) === false) return
+      // The kubelet of a node that was stopped has started its pods by now.
+      const restart = commandFor(run.lab, 'kubectl', 'rollout', 'restart', 'KIND/NAME')
+      await distribute(run, run.hostsIn('cluster'), {
+        onReplaced: (node, name) =>
+          run.remind(`${node} had an outdated ${shortenName(name)}. If pods there use it, restart them: ${restart}`),
+      })
     },
   })
 
 export const registryFolderOn = (run: Run, host: string): string => run.view(host).varsOf(registry).folder
 
-/** `settingsOf` gives a node further resources, which come before its images. */
+interface DistributeOptions {
+  /** Further resources of a node, which come before its images. */
+  readonly settingsOf?: (node: string) => readonly AnyResource[]
+  readonly onReplaced?: (node: string, name: string) => void
+}
+
 export async function distribute(
   run: Run,
   nodes: readonly string[],
-  settingsOf: (node: string) => readonly AnyResource[] = () => [],
+  { settingsOf, onReplaced }: DistributeOptions = {},
 ): Promise<void> {
   const record = readLoaded(run.stateFolder)
   const [registryHost] = run.lab.groups.get(labRegistry.group) ?? []
@@ -38,8 +49,10 @@ export async function distribute(
   const images = await withoutLost(run, registryHost, record.images)
   const listFor = (host: string) =>
     [
-      ...(host === registryHost ? [loadedInRegistry(registryFolderOn(run, host), images)] : []),
-      ...(nodes.includes(host) ? [...settingsOf(host), loadedOnNode({ ...record, images })] : []),
+      ...(host === registryHost ? [loadedInRegistry(registryFolderOn(run, host), { ...record, images })] : []),
+      ...(nodes.includes(host)
+        ? [...(settingsOf?.(host) ?? []), loadedOnNode({ ...record, images }, name => onReplaced?.(host, name))]
+        : []),
     ].map(resource => ({ resource, role: nodeImages.name }))
   const hosts = [...new Set([...nodes, registryHost])].filter(host => run.takesPart(host))
   await playInBatches(run, title, hosts, { serial: undefined, forks: run.options.forks, on: [], roles: [] }, host =>
