@@ -53,6 +53,8 @@ async function statusOf(
     },
     found: new Map(Object.entries(hosts).map(([name, is]) => [name, { is, address: '192.0.2.1' }])),
     stateFolder: '/nonexistent',
+    options: {},
+    gate: { newestBackup: async () => undefined },
     failures: new Map(),
     signal: new AbortController().signal,
     session: async () => ({ facts: Promise.resolve({}) }),
