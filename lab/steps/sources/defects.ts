@@ -1,5 +1,6 @@
 // The known defects of earlier parts, which `up --update` removes.
 
+import { areDownloadsOff } from '../../../engine/connection/downloads-setting.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
@@ -27,6 +28,12 @@ const probesUpTo070 = [...probesUpTo060, '8cb86875c532fb1b', 'e5abc69121071043']
 const hasProbe = ({ images }: LabParts, run: Run, tags: readonly string[]): boolean =>
   Object.values(images).some(({ tag }) => tags.includes(tag)) && hasSystem(run, 'probe')
 
+/** Without downloads, the mirror has only conda-forge's build, whose image has this tag. */
+const canReplaceOldTraefik = ({ source, images, officialImages }: LabParts, run: Run): boolean =>
+  source === 'mirror'
+    ? images['ingress linux/amd64']?.tag === 'b673c97992295696' && !areDownloadsOff()
+    : officialImages.ingress === unrecordedTraefik && buildsInLab(run.view(sharedTarget))
+
 const defects: readonly Defect[] = [
   ({ parts, release }, run) => {
     const hosts = run.lab.hosts.filter(({ size }) => Number(size.cpus) > 1).map(({ name }) => name)
@@ -49,10 +56,9 @@ const defects: readonly Defect[] = [
     versions.flannel === '0.28.4' &&
     !lab.manualCluster &&
     'Flannel 0.28.4 panics and restarts if its network interface is deleted.',
-  ({ officialImages }, run) =>
-    officialImages.ingress === unrecordedTraefik &&
+  (parts, run) =>
     hasSystem(run, 'ingress') &&
-    buildsInLab(run.view(sharedTarget)) &&
+    canReplaceOldTraefik(parts, run) &&
     'Traefik 3.7.1 has known vulnerabilities, and can serve an Ingress without its authentication.',
 ]
 
