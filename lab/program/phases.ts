@@ -63,7 +63,7 @@ export interface Phases {
   surveyLab(): readonly Step[]
   /** Performs these plays in order, with further control planes, external etcd and upgrades between them. */
   buildCluster(plays: ClusterPlays): Step
-  /** Updates the kubeconfig and loaded images, removes old builds and hosts no longer in the inventory, and creates credentials. */
+  /** Updates the kubeconfig and loaded images, removes old builds and retired hosts, and creates credentials. */
   retireHosts(): readonly Step[]
   /** Applies the inventory's own roles, checks the control plane, and waits until the lab serves requests. */
   finish(): readonly Step[]

@@ -7,6 +7,7 @@ import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { lockLab } from '../../../engine/play/lab-lock.ts'
 import { identify, isAlive } from '../../../engine/process/identity.ts'
 import { stopChild } from '../../../engine/process/testing/children.ts'
+import { readJson } from '../../../engine/state/atomic.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { labLayout, listCheckpoints } from '../../../engine/state/layout.ts'
 import { write, writeFiles } from '../../../engine/testing/files.ts'
@@ -279,4 +280,12 @@ test('a checkpoint with a damaged parts.json is unusable, and does not stop mirr
   expect(await run('checkpoint')).toMatch(/^0 .*unusable: parts.json is damaged/)
   mkdirSync(join(home, 'mirror', kernel), { recursive: true })
   expect(await findStaleParts(home, [], [state])).toMatchObject([{ name: kernel, usedBy: expect.any(String) }])
+})
+
+test("a checkpoint has the drill's faults that its start must inject again", async () => {
+  await startHost()
+  const faults = ['a', 'b'].map(host => ({ kind: 'stopped', host, name: 'kubelet' }))
+  write(join(state, 'drill.json'), JSON.stringify({ name: 'kubelet', faults }))
+  expect(await run('checkpoint save two')).toMatch(/^0 /)
+  expect(readJson(join(state, 'checkpoints/two/state/drill.json'))).toMatchObject({ suspended: [{ host: 'a' }] })
 })
