@@ -1,8 +1,10 @@
 import { expect, test } from 'vitest'
 import { labOf } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
-import { listBackedUp, listUndeclared, stateEntries } from './entries.ts'
+import { listBackedUp, listUndeclared, revertActionOf, stateEntries } from './entries.ts'
+import { listLossesOfDown } from './losses.ts'
 import { hasWarning, throwIfBlocked } from './unfinished.ts'
 
 const folderWith = (...paths: readonly string[]) => writeFolder(Object.fromEntries(paths.map(path => [path, ''])))
@@ -28,4 +30,20 @@ test.each(markers)('%s has a message for each command that it concerns', (path, 
   const lab = { lab: labOf([]), stateFolder: folderWith(path) }
   for (const command of stops) expect(() => throwIfBlocked(lab, command)).toThrow('the lab')
   for (const command of warns) expect(hasWarning(lab, command)).toBe(true)
+})
+
+test("down names the user's files and credentials, and with --limit those of its hosts", () => {
+  const stateFolder = writeFolder({
+    'kubectl/config': 'users: null\n',
+    'kubectl/config.1': 'users:\n- name: ana\n',
+    'kubectl/ana.key': '',
+    'hosts/a/notes': '',
+  })
+  function listNamed(...selected: readonly string[]): readonly string[] {
+    const run = createRun({ lab: { ...labOf(['a', 'b']), selected }, stateFolder })
+    return listLossesOfDown(run, selected).flatMap(({ what }) => what.split(stateFolder)[1] ?? [])
+  }
+  expect(listNamed('a', 'b')).toEqual(['/kubectl/config.1', '/hosts/a/notes', '/kubectl/ana.key'])
+  expect([listNamed('a'), listNamed('b')]).toEqual([['/hosts/a/notes'], []])
+  expect(revertActionOf('kubectl/ana.key')).toBe('keeps')
 })

@@ -1,5 +1,5 @@
 // Everything that andamio keeps in a lab's state folder. Whatever else lies there is the user's.
-import { statSync } from 'node:fs'
+import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { foldersIn, listCheckpoints, listContents } from '../../engine/state/layout.ts'
 
@@ -25,6 +25,15 @@ interface Entry {
 }
 
 export const describeCheckpoint = (name: string): string => `the checkpoint ${name}`
+
+/** The lab's administrator is in another file, so these users are from `kubectl config`, or from tools such as kind. */
+function describeKubectlUsers(stateFolder: string): readonly string[] {
+  const folder = join(stateFolder, 'kubectl')
+  return foldersIn(folder)
+    .flatMap(name => (/^config(\.\d+)?$/.test(name) ? join(folder, name) : []))
+    .filter(file => /^users:\s+- |"users":\s*\[\s*\{/m.test(readFileSync(file, 'utf8')))
+    .map(file => `the credentials that you have added to ${file}`)
+}
 
 /**
  * By path. `*` is any part of a name, and SYSTEM the name of a system. An entry includes all that is below it, and the
@@ -90,7 +99,9 @@ const table = {
   // The way in. kubectl's settings may hold the only copy of a user's key.
   kubeconfig: { revert: 'keeps' },
   'kubeconfig-merged.json': { revert: 'keeps' },
-  kubectl: { revert: 'keeps' },
+  'kubectl/config*': { revert: 'keeps', down: describeKubectlUsers },
+  'kubectl/connection.json': { revert: 'keeps' },
+  'kubectl/credentials': { revert: 'keeps' },
 } satisfies Record<string, Entry>
 
 export type EntryName = keyof typeof table
@@ -137,6 +148,8 @@ export const listBackedUp = (stateFolder: string, systems: readonly string[]): r
 /** The user's files go back with the disks, as a playbook's own records must. Copies of the kubeconfig stay with it. */
 export function revertActionOf(path: string): Entry['revert'] {
   if (path.startsWith('kubeconfig')) return 'keeps'
+  // A revert moves whole entries of the top folder.
+  if (findEntry(path.replace(/\/.*/s, ''))?.revert === 'keeps') return 'keeps'
   const { revert = 'replaces', isBelow = false } = findEntry(path) ?? {}
-  return isBelow && revert !== 'keeps' ? 'replaces' : revert
+  return isBelow ? 'replaces' : revert
 }

@@ -155,12 +155,13 @@ export async function listUsedBuilds(run: Run): Promise<string[]> {
   return (await used.catch(() => builds)).map(({ tag }) => tag)
 }
 
-/** A cluster whose API is broken can still be backed up. A restore says that the index is missing. */
+/** A cluster whose API is broken can still be backed up. */
 async function tryIndexObjects(run: Run): Promise<ObjectIndex | undefined> {
   try {
     return await indexObjects(expectPresent(await run.api(cluster), 'The cluster').reader)
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
+    run.remind(`The objects could not be indexed, so a restore cannot name all that it destroys: ${error.message}`)
     return undefined
   }
 }

@@ -23,7 +23,7 @@ async function record(name: string, hoursAgo: number, hasVolumes = true): Promis
   return file
 }
 
-it('names the newest backup, also after an older one was restored', async () => {
+it('names the newest backup, also after an older one was recorded again', async () => {
   const file = await record('new', 0.5)
   await record('old', 30)
   expect(await newest()).toEqual({ file, summary: '30 minutes ago', time: '2026-03-10T11:30:00.000Z' })

@@ -28,7 +28,7 @@ const entry = z.object({
   /** Volumes that the backup lacks, and folders that changed while they were copied. */
   omitted: z.array(z.string()).optional(),
   inconsistent: z.array(z.string()).optional(),
-  /** A revert has left the line of work that this backup is of, so it may lack what the lab has again. */
+  /** A revert or a restore has left the line of work of this backup, so it may lack what the lab has again. */
   isAbandoned: z.boolean().optional(),
 })
 type Entry = z.infer<typeof entry>
@@ -53,10 +53,16 @@ export async function recordBackup(lab: Lab, backup: Entry): Promise<void> {
   // A restore records its file again, perhaps under another name, and cannot tell whether its etcd was empty.
   const known = history.find(({ time }) => time === backup.time)
   const others = history.filter(({ file }) => file !== backup.file)
-  const all = [...others, { ...known, isAbandoned: undefined, ...backup }].sort(
-    (a, b) => Date.parse(a.time) - Date.parse(b.time),
-  )
+  const all = [...others, { ...known, ...backup }].sort((a, b) => Date.parse(a.time) - Date.parse(b.time))
   await writePrivateFile(historyFile(lab), formatHistory(all))
+}
+
+/** After a restore of objects and volumes, later backups may lack what this one has brought back. */
+export async function abandonBackupsAfter(lab: Lab, time: string): Promise<void> {
+  const history = (await readHistory(lab)).map(backup =>
+    backup.time < time ? backup : { ...backup, isAbandoned: backup.time > time || undefined },
+  )
+  await writePrivateFile(historyFile(lab), formatHistory(history))
 }
 
 /** The times of the backups from which the lab's present state descends. */
@@ -156,7 +162,7 @@ export async function newestBackup(
     const abandoned = existing.at(-1)
     if (!found)
       return abandoned
-        ? { summary: `none of this state (a revert has left the one from ${age(abandoned)} behind)` }
+        ? { summary: `none of this state (the lab has gone back since the one from ${age(abandoned)})` }
         : noBackup
     const obstacle = await whyUnreadable(found)
     if (obstacle) return { summary: `none that can be opened (one is from ${age(found)}, but ${obstacle})` }

@@ -32,7 +32,7 @@ import { restoreMarker } from '../../state/restore-marker.ts'
 import { remindOfUnfinished } from '../../state/unfinished.ts'
 import { fillsExportFact, refuseLostExport } from '../../steps/storage/export-move.ts'
 import { addressOf, nfsExportOf, pathsOf, playTasks, showFolder, type Task } from './common.ts'
-import { describeAge, findInconsistent, recordBackup } from './history.ts'
+import { abandonBackupsAfter, describeAge, findInconsistent, recordBackup } from './history.ts'
 import { checkHosts, planRestore, type RestoreOptions, type RestorePlan } from './restore-checks.ts'
 import { chooseEncryption, type Encryption } from './restore-encryption.ts'
 import { findLosses } from './restore-losses.ts'
@@ -139,7 +139,11 @@ async function confirm(run: Run, plan: RestorePlan): Promise<void> {
   await run.consent(await findLosses(run, plan), { reason: [reason + keep, ...warnings].join('\n'), byName: true })
 }
 
-function restoreState(run: Run, { backup }: RestorePlan, { snapshot, volumes = true }: RestoreOptions): Promise<void> {
+function restoreState(
+  run: Run,
+  { backup, volumes: restored, isEmpty }: RestorePlan,
+  { snapshot, volumes = true }: RestoreOptions,
+): Promise<void> {
   const flags = [
     ...['--key', backup.key.file],
     ...(snapshot ? ['--snapshot', snapshot] : volumes ? [] : ['--no-volumes']),
@@ -156,6 +160,7 @@ function restoreState(run: Run, { backup }: RestorePlan, { snapshot, volumes = t
       hasVolumes: backup.volumes.length > 0,
       ...(backup.inconsistent && { inconsistent: pathsOf(backup.inconsistent) }),
     })
+    if (restored.length > 0 && !isEmpty) await abandonBackupsAfter(run, backup.time)
   }
   const changes = [{ attribute: 'CA, certificates and tokens', before: null, after: `of ${backup.time}` }]
   return playTasks(run, titles.state, [

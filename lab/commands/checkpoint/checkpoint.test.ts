@@ -17,7 +17,7 @@ import { findStaleParts } from '../../../mirror/prune.ts'
 import { CheckpointStore } from '../../state/checkpoint-store/store.ts'
 import { writeEncryptedFile } from '../../testing/backups.ts'
 import { runInProcess } from '../../testing/in-process.ts'
-import { newestBackup, recordBackup } from '../backup/history.ts'
+import { abandonBackupsAfter, newestBackup, recordBackup } from '../backup/history.ts'
 
 suiteNeeds('linux')
 vi.setConfig({ testTimeout: 120_000, hookTimeout: 120_000 })
@@ -227,12 +227,11 @@ test('only a backup from which the reverted lab descends covers it, whatever its
   await backUp('first.age', '2001-01-01T00:00:00.000Z')
   await run('checkpoint save two')
   expect(await newestAfterRevert('día-1')).toMatch(/^none of this state/)
-  expect(await run('down')).toContain('none of this state')
   const time = new Date().toISOString()
   await backUp('second.age', time)
   expect(await newestAfterRevert('two')).toMatch(/first.age$/)
-  // A restore records its backup again.
-  await backUp('second.age', time)
+  await backUp('third.age')
+  await abandonBackupsAfter({ stateFolder: state }, time)
   expect((await newestBackup({ stateFolder: state })).file).toMatch(/second.age$/)
 })
 
@@ -244,7 +243,7 @@ test('a checkpoint of 0.7.0, which names no backups, abandons the later ones', a
   expect(await newestAfterRevert('día-1')).toMatch(/earlier.age$/)
 })
 
-test("a revert and down name the user's files that they delete", async () => {
+test("a revert names the user's files that it deletes", async () => {
   writeFiles(state, { 'same.txt': '', 'edited/a': '', 'file-manager.json': '{}' })
   await run('checkpoint save two')
   const later = ['b.age', 'checkpoints/notes', 'edited/a', 'hosts/b/notes', 'kubeconfig-ana', 'parts.json.new']
