@@ -101,7 +101,8 @@ const table = {
   'kubeconfig-merged.json': { revert: 'keeps' },
   'kubectl/config*': { revert: 'keeps', down: describeKubectlUsers },
   'kubectl/connection.json': { revert: 'keeps' },
-  'kubectl/credentials': { revert: 'keeps' },
+  'kubectl/credentials*': { revert: 'keeps' },
+  'kubectl/cache': { revert: 'keeps' },
 } satisfies Record<string, Entry>
 
 export type EntryName = keyof typeof table
