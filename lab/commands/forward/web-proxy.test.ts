@@ -141,6 +141,17 @@ test.each(['text/html', 'text/event-stream'])('%s arrives as it is written, unti
   await once(source, 'close')
 })
 
+test.each([
+  [{ accept: '*/*' }, 'https://shop.lab.test'],
+  [{ accept: 'text/html, application/xhtml+xml' }, `http://${host}`],
+  [{ 'hx-request': 'true' }, `http://${host}`],
+])('a script that fetches HTML with %j gets the link %s', async (headers, link) => {
+  const { read } = await startProxy((_, response) =>
+    response.setHeader('content-type', 'text/html').end('https://shop.lab.test'),
+  )
+  expect(await read({ host, 'sec-fetch-dest': 'empty', ...headers })).toBe(link)
+})
+
 test('a download keeps its bytes and its length', async () => {
   const file = '<a href="https://shop.lab.test">'
   const headers = {

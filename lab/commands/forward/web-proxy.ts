@@ -198,9 +198,10 @@ async function relayRequest(
     waitForResponse(body.pipe(request({ method, path, headers, createConnection: () => socket })))
   const response = await deliver(ingress, route, { incoming, body, client: outgoing, send })
   const headers = toResponseHeaders(response, route)
-  if (isPage(response)) delete headers['content-length']
+  const isTranslated = isPage(response) && !asksForFile(incoming)
+  if (isTranslated) delete headers['content-length']
   outgoing.writeHead(response.statusCode ?? 502, headers).flushHeaders()
-  pipeline(isPage(response) ? localizePage(response, route) : response, outgoing, () => undefined)
+  pipeline(isTranslated ? localizePage(response, route) : response, outgoing, () => undefined)
 }
 
 /** HTML that the browser shows, as opposed to a download. */
@@ -209,6 +210,10 @@ const isPage = ({ statusCode, headers }: ResponseHead): boolean =>
   !/^attachment/i.test(headers['content-disposition'] ?? '') &&
   !headers['content-encoding'] &&
   statusCode !== 206
+
+/** `<a download>`, or an editor's fetch(). Scripts that load pages, such as Turbo and htmx, say so in their headers. */
+const asksForFile = ({ headers }: IncomingMessage): boolean =>
+  headers['sec-fetch-dest'] === 'empty' && !headers.accept?.includes('text/html') && !headers['hx-request']
 
 /** Relays bytes, because the server may accept the new protocol or answer in HTTP. */
 async function relayUpgrade(ingress: Ingress, route: Route, incoming: IncomingMessage, client: Duplex): Promise<void> {
