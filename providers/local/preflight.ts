@@ -164,7 +164,17 @@ export async function findCapacityBlocker(
   return lacking.length > 0 ? capacityFailure(lacking, stateFolder, couldBeSmaller) : undefined
 }
 
-async function availableMemory(): Promise<number> {
+/** An estimate: QEMU has memory of its own, and takes that of its guest in huge pages. */
+const usedShareOnQemu = 0.7
+
+/** A warning if hosts of these sizes are admitted, but may need more memory on QEMU than is free. */
+export function describeTightMemory(hosts: readonly string[], free: number): string | undefined {
+  const total = hosts.reduce((sum, memory) => sum + sizeToBytes(memory), 0)
+  if (free < total * usedShare || free >= total * usedShareOnQemu) return undefined
+  return `On QEMU the hosts may need ${formatGiB(total * usedShareOnQemu)} of memory, and ${formatGiB(free)} is free. ${adviseOnMemory()}`
+}
+
+export async function availableMemory(): Promise<number> {
   const text = await readFile('/proc/meminfo', 'utf8')
   return Number(text.match(/^MemAvailable:\s+(\d+) kB$/m)?.[1] ?? 0) * 1024
 }

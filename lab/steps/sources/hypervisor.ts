@@ -1,9 +1,15 @@
 // Settles what local hosts run on. That comes before the mirror, which builds only the kernel that they need.
 import { AndamioError } from '../../../engine/errors.ts'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { cacheFolder } from '../../../engine/play/folders.ts'
 import { sharedTarget, throwIfBlocked } from '../../../engine/play/hosts.ts'
 import type { Run } from '../../../engine/play/run.ts'
+import { hasHosts } from '../../../engine/play/run-parts.ts'
+import { readUnfinishedRun } from '../../../engine/play/unfinished-run.ts'
 import { isRoot } from '../../../engine/process/identity.ts'
+import type { Description } from '../../../engine/provider/provider.ts'
+import type { Failure } from '../../../engine/report/events.ts'
+import { labLayout } from '../../../engine/state/layout.ts'
 import { buildMirror } from '../../../mirror/build-mirror.ts'
 import { kernel } from '../../../mirror/kernel.ts'
 import { findPart } from '../../../mirror/lab-links.ts'
@@ -11,8 +17,19 @@ import { readLabParts } from '../../../mirror/lab-parts.ts'
 import { qemuKernel } from '../../../mirror/qemu-kernel.ts'
 import type { MirrorStep } from '../../../mirror/step.ts'
 import { folderOf } from '../../../mirror/step-key.ts'
-import { describeChoice, findChoice, type LocalLab, rememberTrial } from '../../../providers/local/hypervisor.ts'
-import { installLocalPackages } from '../../../providers/local/preflight.ts'
+import {
+  describeChoice,
+  findChoice,
+  type LocalLab,
+  recordedHypervisor,
+  rememberTrial,
+} from '../../../providers/local/hypervisor.ts'
+import {
+  availableMemory,
+  describeTightMemory,
+  installLocalPackages,
+  whyUnsupported,
+} from '../../../providers/local/preflight.ts'
 import { listQemuPackages, loadQemu, type Obstacle, trialLimitSeconds, tryBoot } from '../../../providers/local/qemu.ts'
 
 /** Replaces User Mode Linux with the lab's kernel; with none before a trial boot, which fetches its own. */
@@ -36,7 +53,10 @@ export function listKernelsToExport(run: LocalLab): readonly MirrorStep[] {
 export async function chooseHypervisor(run: Run, importArchive: () => Promise<void>): Promise<void> {
   const { lab, options } = run
   const needsStart = (host: string) => ['absent', 'stopped'].includes(run.found.get(host)?.is ?? 'absent')
-  if (lab.provider !== 'local' || !lab.selected.some(needsStart)) return
+  if (lab.provider !== 'local') return
+  if (!hasHosts(run) || readUnfinishedRun(run.stateFolder)) run.earlyExitReminders.push(() => adviseAfterTimeout(run))
+  const starting = lab.hosts.filter(({ name }) => lab.selected.includes(name) && needsStart(name))
+  if (starting.length === 0) return
   if (findChoice(run).needsTrial && !options.check) {
     await throwIfBlocked(run)
     await run.provider.preflight()
@@ -45,6 +65,29 @@ export async function chooseHypervisor(run: Run, importArchive: () => Promise<vo
     await throwIfBlocked(run)
   }
   if (options.traits?.buildsLab) run.emit({ type: 'notice', level: 'info', text: describeChoice(findChoice(run)) })
+  const sizes = starting.map(({ size }) => String(size.memory))
+  const warning =
+    findChoice(run).name === 'qemu' && !whyUnsupported() && describeTightMemory(sizes, await availableMemory())
+  if (warning) run.remind(warning)
+}
+
+/** Also the timeouts of programs on the hosts, such as kubeadm's. */
+const isTimeout = ({ code, message, cause, stderr = [] }: Failure): boolean =>
+  /timeout|timed.out|deadline exceeded|(within|after) \d+ (s|min)|unreachable|not-ready/i.test(
+    [code, message, cause, ...stderr].join('\n'),
+  )
+
+/** The trial boots one guest for seconds. KVM may still be too slow for a lab, as inside another virtual machine. */
+function adviseAfterTimeout(run: Run): Description | undefined {
+  const isOnQemu = run.lab.hosts.some(
+    ({ name }) => recordedHypervisor(labLayout(run.stateFolder).host(name)) === 'qemu',
+  )
+  if (!run.reportedFailures.some(isTimeout) || !isOnQemu) return undefined
+  return {
+    text:
+      'If this times out again, QEMU may be too slow on this machine. To change local.hypervisor, with all data, write ' +
+      `\`local: { hypervisor: uml }\` in the inventory and run: ${commandFor(run.lab, 'stop')} && ${commandFor(run.lab, 'up')}`,
+  }
 }
 
 /** Any failure is only an obstacle, since the lab can do without QEMU. */
