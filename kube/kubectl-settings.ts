@@ -4,13 +4,15 @@ import { chmodSync, existsSync, readFileSync, renameSync, rmSync } from 'node:fs
 import { isIPv6 } from 'node:net'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import { commandFor, type LabSelection } from '../engine/inventory/command-for.ts'
+import { calledAs } from '../engine/inventory/called-as.mjs'
+import { commandFor, flagsOf, type LabSelection } from '../engine/inventory/command-for.ts'
 import { writePrivateFile } from '../engine/pki/authority.ts'
 import type { SocketAddress } from '../engine/play/ports.ts'
+import { quote } from '../engine/shell/quote.ts'
 import { writeFileAtomically } from '../engine/state/atomic.ts'
 
 interface Settings {
-  readonly contexts?: readonly { readonly name: string; readonly context?: object }[] | null
+  readonly contexts?: readonly { readonly name: string; readonly context?: { readonly cluster?: string } }[] | null
   readonly 'current-context'?: string
 }
 
@@ -100,6 +102,23 @@ export class KubectlSettings {
     return [`${this.file} is damaged, or has no current context. To reset it: ${reset}`]
   }
 
+  /** kind, minikube and the clouds' programs add their cluster to the first file of `KUBECONFIG`, and switch to it. */
+  async adviseIfForeign(asked: LabSelection = {}): Promise<readonly string[]> {
+    // Saves loading the YAML parser.
+    const hasClusters = existsSync(this.file) && readFileSync(this.file, 'utf8').includes('server')
+    if (!hasClusters || (await this.readState()) !== 'foreign') return []
+    // Without the `adminFlags` of other suggestions, which would leave the settings out.
+    const back = [
+      calledAs('kubectl'),
+      ...flagsOf({ inventory: asked.inventory }).map(quote),
+      'config use-context',
+      this.lab,
+    ]
+    return [
+      `The current context may not be the lab ${this.lab}: andamio did not add its cluster. To go back: ${back.join(' ')}`,
+    ]
+  }
+
   /** Returns where the old settings are now, if there were any: they may hold the only copy of a user's key. */
   reset(): string | undefined {
     for (const path of [`${this.file}.lock`, this.connectionFile]) rmSync(path, { force: true })
@@ -111,8 +130,8 @@ export class KubectlSettings {
     return kept
   }
 
-  /** `default`: commands run as the lab's administrator, in the namespace `default`. */
-  async readState(): Promise<'default' | 'changed' | 'unusable'> {
+  /** `default`: commands run as the lab's administrator, in the namespace `default`. `foreign`: on another cluster entry. */
+  async readState(): Promise<'default' | 'changed' | 'foreign' | 'unusable'> {
     if (!existsSync(this.file)) return 'default'
     const { parse } = await import('yaml')
     try {
@@ -120,6 +139,7 @@ export class KubectlSettings {
       if (settings['current-context'] === this.admin) return 'default'
       const current = settings.contexts?.find(({ name }) => name === settings['current-context'])
       if (!current) return 'unusable'
+      if (!this.clusters.includes(current.context?.cluster ?? this.lab)) return 'foreign'
       const initial = { namespace: 'default', cluster: this.lab, user: this.admin }
       return isDeepStrictEqual({ namespace: 'default', ...current.context }, initial) ? 'default' : 'changed'
     } catch {

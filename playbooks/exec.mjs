@@ -18,6 +18,7 @@ await command('exec', {
   ],
   exits: [0, 64, 65, 69, 70, 130],
   readOnly: true,
+  passesChange: () => true,
   patienceSeconds: 3,
   steps: ({ exec }, { args: { hosts = '' }, rest, values }) => [exec(hosts, rest, values)],
 })

@@ -2,6 +2,10 @@
 // Runs kubectl on the lab's cluster, also if this machine has none.
 import { command } from './lib/playbook.mjs'
 
+const changingVerbs =
+  `annotate apply autoscale certificate cordon cp create debug delete drain edit exec expose label patch
+  pause replace restart resume run scale set taint uncordon undo`.split(/\s+/)
+
 await command('kubectl', {
   details: 'Contexts, users and the namespace are kept for each lab; kubeconfig --reset resets them.',
   uses: ['inventory'],
@@ -14,6 +18,7 @@ await command('kubectl', {
   ],
   exits: [0, 64, 65, 69, 70, 130],
   readOnly: true,
+  passesChange: args => args.some(arg => changingVerbs.includes(arg)),
   quiet: true,
   steps: ({ kubectl }, { rest }) => [kubectl(rest)],
 })

@@ -18,6 +18,7 @@ await command('ssh', {
   ],
   exits: [0, 64, 69, 70, 130],
   readOnly: true,
+  passesChange: command => command.length > 0,
   quiet: true,
   steps: ({ login }, { args: { host = '' }, rest }) => [login(host, rest)],
 })

@@ -83,6 +83,16 @@ test("the file manager's client does not fall back to the only other lab", { tim
   expect(run('eval "$FIRST"; clienteFileManager 127.0.0.1 lls').stderr).toContain(`${first}.local/file-manager.json`)
 })
 
+test("init prints commands for the new lab, not for the terminal's", { timeout: 60_000 }, () => {
+  const container = '{ name: web, image: nginx }'
+  writeFiles(home, {
+    'shop/pod.yaml': `apiVersion: v1\nkind: Pod\nmetadata: { name: web }\nspec: { containers: [${container}] }`,
+  })
+  const { stdout, stderr } = run('eval "$FIRST"; cd shop; andamio init --from local')
+  expect(stdout, stderr).toContain('eval "$(andamio env --inventory andamio.yaml)"')
+  expect(stdout).toContain('andamio up --inventory andamio.yaml\n')
+})
+
 describe.each(['bash', 'zsh'])('in %s', shell => {
   suiteNeeds(shell)
   function outputOf(script: string): string {

@@ -16,6 +16,7 @@ import { draftEntries } from '../lab/apps/init/entries.ts'
 import { describeLab, listHostFolders, listKeys, listLabs, type StoredLab } from '../lab/identity/record.ts'
 import { chooseProvider, projectInventory } from '../lab/inventory/default-inventory.ts'
 import { isReservedName } from '../lab/inventory/lab-apps.ts'
+import { envCommand } from '../lab/inventory/selected-inventory.ts'
 import { findCompactLab, findOvercommitment, isCompact, makeCompact, sizeWorkers } from './init-hosts.ts'
 import { runScript, scriptCommand } from './program.ts'
 
@@ -75,7 +76,9 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     const apps = `${formatSection('apps', lines).join('\n')}\n`
     writeAll(new Map([...files, [out, inventory.toString({ lineWidth: 0 }) + apps]]))
 
-    const labOptions = out === projectInventory ? {} : { asked: { inventory: /[/.]/.test(out) ? out : `./${out}` } }
+    const hasTerminalLab = Boolean(process.env.ANDAMIO_INVENTORY)
+    const labOptions =
+      out === projectInventory && !hasTerminalLab ? {} : { asked: { inventory: /[/.]/.test(out) ? out : `./${out}` } }
     const hosts = compact ? counted(compact.length, `${from} host`) : `the hosts of the inventory ${from}`
     console.log(`Wrote ${out}: the lab ${lab}, with ${hosts} and\n\n${apps}`)
     if (files.size > 0) console.log(`Converted the Compose file into ${[...files.keys()].map(showPath).join(', ')}`)
@@ -92,6 +95,7 @@ export async function initProgram(args: readonly string[]): Promise<number> {
           : `The new file is for another lab. To use or remove the old one, delete the file and run ${calledAs('init')} --from ${stored.provider}`
       console.error(`warning: an earlier ${out} built the lab ${describeLab(stored)}, which still exists. ${advice}`)
     }
+    if (hasTerminalLab) console.log(`Switch to it:  ${envCommand(labOptions)}`)
     console.log(
       `See the plan:  ${commandFor(labOptions, 'up', '--check')}\nRun it:        ${commandFor(labOptions, 'up')}`,
     )

@@ -7,6 +7,8 @@ export interface About extends OptionsFor {
   readonly readOnly?: boolean
   /** A flag that lets a read-only playbook change the lab; the run then takes the lock. */
   readonly actsWith?: string
+  /** Whether what a read-only playbook passes to another program may change the lab. It still takes no lock. */
+  readonly passesChange?: (rest: readonly string[]) => boolean
   /** Whether a call with these arguments only reads, and so takes no lock. */
   readonly isReadOnlyWith?: (args: Readonly<Record<string, string | undefined>>) => boolean
   /**

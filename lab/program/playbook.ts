@@ -26,7 +26,7 @@ export async function statusOf(
     const { applyDefaultInventory } = await import('../inventory/default-inventory.ts')
     const { traits, shortcut } = commandsByName.get(name) ?? {}
     const given = optionsOf(name, read, about)
-    const changesLab = mayChangeLab(about, given) && !given.check && !about.tells
+    const changesLab = about.passesChange?.(given.rest) ?? (mayChangeLab(about, given) && !given.check && !about.tells)
     const options = await applyDefaultInventory(given, read, environment.stderr, { ...traits, changesLab })
     // A user's own playbook may have the name of a command.
     const status = 'isShipped' in about ? await (await shortcut?.())?.tryShortcut(options) : undefined

@@ -26,14 +26,19 @@ export interface Selection {
 
 /** Also succeeds for a lab that is missing, stopped or broken: the terminal is needed to repair it. */
 export async function selectLab(run: Run): Promise<Selection> {
-  const { name, provider, file } = run.lab
+  const { name, provider, file, asked } = run.lab
   if (!statSync(file).isFile() || /^\/dev\/(stdin|fd\/)/.test(file))
     throw usageError({ message: `Later commands cannot read ${file} again`, next: 'Save the inventory in a file.' })
   const terminal = await locateTerminal(run)
   refuseDelimiter(programsFolder, 'PATH', 'Move andamio to a folder without one.')
   refuseDelimiter(terminal.folder, 'KUBECONFIG', 'Use andamio with --inventory, and kubeconfig --merge for Helm.')
   await createTerminal(run, terminal)
-  const advice = hasCluster(run.lab) ? await connect(run, terminal) : [`The lab ${name} has no Kubernetes.`]
+  const settings = new KubectlSettings(name, run.stateFolder)
+  const advice = [
+    ...(hasCluster(run.lab) ? await connect(run, terminal) : [`The lab ${name} has no Kubernetes.`]),
+    ...(await settings.adviseIfUnusable(asked)),
+    ...(await settings.adviseIfForeign(asked)),
+  ]
   return { lab: `${name} (${provider})`, inventory: portableName(file), terminal, advice }
 }
 
@@ -43,7 +48,7 @@ function refuseDelimiter(place: string, variable: string, next: string): void {
 }
 
 async function connect(run: Run, terminal: TerminalLayout): Promise<readonly string[]> {
-  const { lab, found, stateFolder } = run
+  const { lab, found } = run
   const advice = await connectTerminal(run, terminal).catch((error: unknown) => {
     if (error instanceof AndamioError && !run.signal.aborted) return unknown(error.failure.message)
     throw error
@@ -57,5 +62,5 @@ async function connect(run: Run, terminal: TerminalLayout): Promise<readonly str
       withOtherLabs(run, `The lab ${lab.name} ${state}. ${adviseOnCluster(run, isStopped ? 'Start it' : 'Build it')}`),
     ]
   }
-  return [...advice.state, ...(await new KubectlSettings(lab.name, stateFolder).adviseIfUnusable(lab.asked))]
+  return advice.state
 }

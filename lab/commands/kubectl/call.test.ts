@@ -58,3 +58,13 @@ test('damaged settings name the reset, which keeps them, and do not stop printed
   expect(readFileSync(settings.reset() ?? '', 'utf8')).toBe('contexts: [')
   expect(await kubectl('config current-context')).toBe('lab\n')
 })
+
+test("warns while another program's cluster is current", async () => {
+  const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true)
+  await kubectl('config set-cluster kind --server=https://127.0.0.1:3')
+  expect(await settings.adviseIfForeign()).toEqual([])
+  await kubectl('config set-context kind --cluster=kind')
+  await kubectl('config use-context kind')
+  await kubectl('version --client')
+  expect(stderr).toHaveBeenCalledWith(expect.stringMatching(/may not be the lab lab.* config use-context lab\n/))
+})

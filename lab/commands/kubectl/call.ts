@@ -35,6 +35,8 @@ export const ignoresSettings = ({ adminFlags }: KubectlSettings, args: readonly 
 export async function callKubectl({ program, args, api, settings, asked }: Call): Promise<ExitCode> {
   warnOfIgnoredKubeconfig(settings, args)
   await settings.create()
+  if (!args.some(arg => /^(config$|--context|--kubeconfig)/.test(arg)))
+    for (const advice of await settings.adviseIfForeign(asked)) process.stderr.write(`${advice}\n`)
   const credentials = join(settings.folder, `credentials.${process.pid}`)
   const text = settings.formatCredentials(api)
   writeFileSync(credentials, text, { mode: 0o600 })
