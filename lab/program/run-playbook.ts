@@ -55,6 +55,7 @@ import { type LoadedLab, loadLab } from './load-lab.ts'
 import { argvOfPlan, optionsOfPlan, optionsToSave, type PlanRuns, performPlan, planKey, readPlan } from './plan.ts'
 import type { Steps } from './steps.ts'
 import type { WatchRound } from './watch.ts'
+import { wordings } from './wordings.ts'
 
 /** Facts that steps of the lab provide to roles, whatever runs on it. */
 const labFacts = [
@@ -186,6 +187,7 @@ async function openReporters(
   const fix = commandFor({ asked: { ...asked, limit, only, skip, var: options.var } }, 'up')
   const reports = {
     ...options,
+    wordings,
     ...(about.tells === 'drift' && { drift: { quiet: options.extra.quiet === true, fix } }),
     findings: about.tells === 'findings',
     ...(out ? { planFile: { file: out, asked: optionsToSave(options) } } : {}),
