@@ -31,7 +31,8 @@ try {
   const members = { cp: { groups: ['control-plane', 'cluster'] }, nfs: { groups: ['storage'] } }
   await writeFile(inventory, stringify({ lab: 'bench', provider: 'static', static: { sshConfig }, hosts: members }))
   await defineEtcdHost(cp, sshConfig).prepare()
-  await nfs.sh(`mkdir -p /mnt/nfs-share/uploads; cd /mnt/nfs-share/uploads
+  // In memory, because a disk may take minutes to delete them.
+  await nfs.sh(`mkdir -p /mnt/nfs-share; mount -t tmpfs none /mnt/nfs-share; cd /mnt/nfs-share
 seq 100000 | split --lines 1 --numeric-suffixes --suffix-length 6 - a-document-of-the-second-term-`)
   await run(checkouts.earlier, 0, 'backup', '--out', archive)
   await nfs.sh('touch /mnt/nfs-share/new')
