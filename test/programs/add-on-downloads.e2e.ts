@@ -32,7 +32,11 @@ beforeEach(async () => {
 
 /** Runs a command with an empty cache, and a Go that compiles nothing. */
 async function run(command: readonly string[]) {
-  writeProgram(home, 'go', `[ "$1" = env ] && echo go${minGoVersion}`)
+  writeProgram(
+    home,
+    'go',
+    `case "$*" in *-json*) echo {} ;; env*GOVERSION) echo go${minGoVersion} ;; *) exit 1 ;; esac`,
+  )
   const env = {
     ...process.env,
     XDG_CACHE_HOME: home,

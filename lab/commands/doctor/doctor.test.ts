@@ -65,9 +65,7 @@ it('reports what ends a play, with its fix, and continues', async () => {
       Promise.reject(new AndamioError({ code: 'c', message: 'It cannot be.', cause: 'too small', next: 'Grow.' })),
   }
   const { exit, stdout } = await look(one(), [refusing, passing, refusing])
-  expect(
-    stdout.match(/ {2}stops up It cannot be: too small\n {2}in check Refuse it\n {2}fix {6}Grow\.\n/g),
-  ).toHaveLength(2)
+  expect(stdout.match(/ {2}FAILED {3}It cannot be: too small\n {2}fix {6}Grow\.\n/g)).toHaveLength(2)
   expect(stdout).toMatch(/\n2 problems would block `up`; \d+ checks passed/)
   expect(exit).toBe(70)
 })
@@ -119,8 +117,10 @@ groups:
 `
   const { exit, stdout } = await look(two)
   expect(stdout).toContain('clones with the same /etc/machine-id: cp and w1 (')
-  expect(stdout).toMatch(/API, NFS, registry: \d+ of \d+ connections are open; not checked from w1, whose sshd/)
-  expect(stdout).toMatch(/pod network: 4 of 4 connections are open/)
+  expect(stdout.replace(/\s+/g, ' ')).toMatch(
+    /API, NFS, registry: \d+ of \d+ connections are open; not checked from w1, whose sshd/,
+  )
+  expect(stdout.replace(/\s+/g, ' ')).toMatch(/pod network: 4 of 4 connections are open/)
   expect(exit).toBe(70)
 })
 
@@ -134,7 +134,7 @@ it('reports a host that refuses the login once, also if a step depends on it', a
     [needing],
   )
   expect(
-    stdout.match(/stops up w1\n {11}w1 cannot be reached: nothing listens there \(ECONNREFUSED\)\n {2}fix/g),
+    stdout.match(/FAILED {3}w1\n {11}w1 cannot be reached: nothing listens there \(ECONNREFUSED\)\n {2}fix/g),
   ).toHaveLength(1)
   expect(stdout).toContain('The hosts are separate machines: 1 machine\n')
   expect(exit).toBe(70)
@@ -183,7 +183,7 @@ describe('connections between hosts', () => {
 it('finds a port in use that Kubernetes needs', async () => {
   await listen(createServer(), 10257)
   const { stdout } = await look(`${one()}groups:\n  cluster: { children: [control-plane] }\n`)
-  expect(stdout).toContain('stops up in use: 10257 on cp\n  in check The ports that Kubernetes needs are free\n')
+  expect(stdout).toContain('FAILED   in use: 10257 on cp\n  fix      Find the program')
   const table = '  0: 0100007F:2811 00000000:0000 0A 00000000:00000000\n  1: 0100007F:192B 0100007F:D3F6 01 0:0\n'
   expect([...listening(table)]).toEqual([10257])
 })
