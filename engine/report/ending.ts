@@ -165,7 +165,8 @@ function describeVerdict(end: RunEnd, tally: Tally, { columns }: Display): strin
     if (checks.failed > 0) return `${checks.failed} of ${counted(checks.passed + checks.failed, 'check')} failed`
     const [first] = failures
     const hosts = Object.keys(end.hosts).filter(name => failures.some(({ host }) => host === name))
-    const where = hosts.length > 0 ? `on ${clip(formatNameRanges(hosts), 40)}: ` : ''
+    const namesHost = hosts.some(host => first?.failure.message.split(' ').includes(host))
+    const where = hosts.length > 0 && !namesHost ? `on ${clip(formatNameRanges(hosts), 40)}: ` : ''
     return join(`Failed (exit ${end.exit})`, first ? where + headline(first.failure.message) : counts)
   }
   if (checks.skipped > 0) return `${counted(checks.passed, 'check')} passed, ${checks.skipped} skipped`
