@@ -84,9 +84,11 @@ test.each([true, false])('a malformed pattern deletes nothing (check: %s)', asyn
 })
 
 test('an excluded path is neither uploaded nor pruned', async () => {
-  writeFiles(from, { '.env': 'development', 'a/cache/local': '' })
+  writeFiles(from, { '.env': 'development', 'a/cache/local': '', '{id}.js': '' })
   await root().sh('mkdir -p /srv/ex/cache; cd /srv/ex; echo production >.env; touch cache/remote gone')
-  await runRole(root().connection, () => folder({ path: '/srv/ex', from, prune: true, exclude: ['.env', '**/cache'] }))
+  await runRole(root().connection, () =>
+    folder({ path: '/srv/ex', from, prune: true, exclude: ['.env', '**/cache', '{id}.js'] }),
+  )
   expect(await listFiles('/srv/ex')).toBe('.env a/página cache/remote')
   expect(await root().sh('cat /srv/ex/.env')).toBe('production')
 })

@@ -12,7 +12,11 @@ test.each([
   ['log.[!0-9]', ['log.a'], ['log.1']],
   ['log.{1..12}', ['log.5', 'log.12'], ['log.13', 'log.0']],
   ['a?o', ['año'], ['ao', 'a/o']],
-  ['*.@(a|b)', ['x.a'], ['x.c']],
+  ['{**/*.db,x}', ['a.db', 'a/b.db', 'x'], ['y']],
+  ['{a,{b..d}{,1}}', ['a', 'c', 'c1'], ['a1', 'e']],
+  ['\\{a\\}', ['{a}'], ['a']],
+  ['*(copia)*', ['a (copia).txt'], ['index.html']],
+  ['**/*(1).pdf', ['a(1).pdf'], ['a1.pdf']],
   ['[...slug].js', ['[...slug].js'], ['x.js']],
   ['**/(auth)', ['(auth)', 'a/(auth)'], ['auth']],
   ['**/c++', ['c++'], ['c', 'cc']],
@@ -26,6 +30,15 @@ test.each([
   expect(pattern.isMalformed).toBe(false)
 })
 
-test.each(['*.{a,b', '*.a,b}', 'a.[0-9', 'a.0-9]', '[z-a]', '{10..x}', '@(a|b'])('%j is malformed', text => {
+test.each([
+  '*.{a,b',
+  '*.a,b}',
+  'a.[0-9',
+  'a.0-9]',
+  '[z-a]',
+  '{10..x}',
+  '*.{a, b}',
+  '*.{a}',
+])('%j is malformed', text => {
   expect(parsePattern('keep', text).isMalformed).toBe(true)
 })

@@ -12,7 +12,7 @@ export interface Pattern {
 }
 
 export const malformedAdvice: string =
-  'Check its brackets, braces and ranges. Put a backslash before a bracket or brace that is part of a name.'
+  'Write alternatives as {a,b} and ranges as [0-9]. Put a backslash before a bracket or brace that is part of a name.'
 
 /** A pattern matches as a glob, and also with everything but `*` taken literally: `[id].js` is a common file name. */
 export function parsePattern(option: 'keep' | 'exclude', text: string): Pattern {
@@ -22,37 +22,52 @@ export function parsePattern(option: 'keep' | 'exclude', text: string): Pattern 
       `folder: ${option} takes paths within the folder, such as 'uploads', not ${JSON.stringify(text)}`,
     )
   const literal = new RegExp(`^${path.replace(/[.+?^${}()|[\]\\]/g, '\\$&').replace(/\*+/g, '.*')}$`, 's')
-  const glob = compileGlob(path)
+  const globs = compileGlob(path)
   return {
     text,
     forFind: `./${path.replace(/[\\[?]/g, '\\$&')}`,
-    isMalformed: !glob,
-    matches: name => literal.test(name) || glob?.test(name) === true,
+    isMalformed: !globs,
+    matches: name => literal.test(name) || (globs ?? []).some(glob => glob.test(name)),
   }
 }
 
 /** With `bash`, `*` also matches a slash. With `debug`, an invalid range throws instead of matching nothing. */
-const globOptions = { bash: true, dot: true, posix: true, strictBrackets: true, debug: true, flags: 's', expandRange }
+const globOptions = {
+  bash: true,
+  dot: true,
+  posix: true,
+  strictBrackets: true,
+  debug: true,
+  fastpaths: false,
+  flags: 's',
+}
 
-function compileGlob(path: string): RegExp | undefined {
-  const syntax = path.replace(/\\.|\[.+?\]/g, '')
-  if (syntax.split('{').length !== syntax.split('}').length) return undefined
-  // picomatch would take these for a negation, for quotes, and for the groups of a regular expression.
-  const literals = /[@?+*]\(/.test(syntax) ? /(?<![\\[])[!"]/g : /(?<![\\[])[!"()|]/g
+/** picomatch would take these for a negation, quotes and groups, but they are common in names: `a (copy).pdf`. */
+const literals = /(?<![\\[])[!"()|]/g
+
+function compileGlob(path: string): readonly RegExp[] | undefined {
   try {
-    return picomatch.makeRe(path.replace(literals, '\\$&'), { ...globOptions, fastpaths: false })
+    return expandBraces(path).map(glob => picomatch.makeRe(glob.replace(literals, '\\$&'), globOptions))
   } catch {
     return undefined
   }
 }
 
-/** By itself, picomatch reads `{1..12}` as `[1-12]`. */
-function expandRange(from: string, to: string): string {
-  if (from.length === 1 && to.length === 1) return `[${from}-${to}]`
+/** Braces come first, as in bash. Within them, picomatch knows no leading `**`, and reads `1..12` as `[1-12]`. */
+function expandBraces(glob: string): readonly string[] {
+  if (!/(?<!\\)[{}]/.test(glob)) return [glob]
+  const [, before, list = '', after] = /^(.*?)(?<!\\)\{((?:\\.|[^{}\\])*)\}(.*)$/s.exec(glob) ?? []
+  return listAlternatives(list).flatMap(item => expandBraces(`${before}${item}${after}`))
+}
+
+/** Throws for the slips `{a}` and `{a, b}`, which would match nothing that was meant. */
+function listAlternatives(list: string): readonly string[] {
+  if (list.includes(',') && !/(^|,) | (,|$)/.test(list)) return list.split(/(?<!\\),/)
+  if (/^[a-z]\.\.[a-z]$/i.test(list)) return [`[${list.replace('..', '-')}]`]
+  const [, from = '', to] = /^(\d{1,4})\.\.(\d{1,4})$/.exec(list) ?? []
   const length = Number(to) - Number(from) + 1
-  if (!(length > 0 && length <= 10_000)) throw new RangeError(`not a range: ${from}..${to}`)
-  const numbers = Array.from({ length }, (_, index) => String(Number(from) + index).padStart(from.length, '0'))
-  return `(?:${numbers.join('|')})`
+  if (!(length > 0)) throw new SyntaxError(`neither a list nor a range: {${list}}`)
+  return Array.from({ length }, (_, index) => String(Number(from) + index).padStart(from.length, '0'))
 }
 
 /** For `a/b/c`, returns `a`, `a/b` and `a/b/c`. */

@@ -52,8 +52,14 @@ const timeoutSeconds = 300
  */
 export function folder({ prune = false, keep = [], exclude = [], ...options }: FolderOptions): Resource<PathState>[] {
   const nameOf = (path: string) => path.slice(options.path.length + 1)
-  const excluded = exclude.map(parseExclusion)
-  const copies = copyTree(options, path => excluded.some(({ matches }) => matches(nameOf(path))))
+  const excluded = exclude.map(text => parsePattern('exclude', text))
+  const skipped: string[] = []
+  const copies = copyTree(options, path => {
+    const isExcluded = excluded.some(({ matches }) => matches(nameOf(path)))
+    if (isExcluded) skipped.push(nameOf(path))
+    return isExcluded
+  })
+  for (const pattern of excluded) throwIfMalformed(pattern, skipped)
   if (!prune) return copies
   const files = copies.flatMap(({ kind, id }) =>
     kind === 'directory' || placeholders.has(posix.basename(id)) ? [] : nameOf(id),
@@ -69,12 +75,12 @@ export function folder({ prune = false, keep = [], exclude = [], ...options }: F
   const kept = keep.map(text => parsePattern('keep', text))
   const overwritten = files.filter(name => covers(kept, name))
   if (overwritten.length > 0) addRoleWarning(describeOverwritten(options.path, overwritten))
-  return withPruning(options.path, copies, [...kept, ...excluded])
+  return withPruning(options.path, copies, [...kept, ...excluded.map(pattern => ({ ...pattern, isMalformed: false }))])
 }
 
-function parseExclusion(text: string): Pattern {
-  const pattern = parsePattern('exclude', text)
-  if (!pattern.isMalformed) return pattern
+/** One that has matched as it is written is a name, such as `{id}.js`. */
+function throwIfMalformed({ text, isMalformed, matches }: Pattern, skipped: readonly string[]): void {
+  if (!isMalformed || skipped.some(matches)) return
   throw Object.assign(new TypeError(`folder: the pattern ${text} of exclude is malformed`), { next: malformedAdvice })
 }
 
