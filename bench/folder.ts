@@ -12,6 +12,7 @@ import { writeFiles } from '../engine/testing/files.ts'
 import { guideFiles } from '../test/support/ansible/guide.ts'
 import { startNativeHosts } from '../test/support/native-host.ts'
 import { createLinkedProject } from '../test/support/steps/release.ts'
+import { writePerformancePage } from './performance-page.ts'
 import { currentCommit, medianSeconds, minRounds, type Sample, saveResults } from './results.ts'
 
 const rounds = Number(process.argv[2] ?? minRounds)
@@ -24,15 +25,10 @@ const [host] = hosts
 const project = await createLinkedProject()
 
 const ssh = sh`ssh -F ${sshConfig}`
-/** With `--checksum` and `--fsync`, rsync compares and writes as andamio does. */
-const rsync = (...flags: readonly string[]) => sh`[ -d dist ] || npm run build
-changes=$(rsync -ai --delete ${flags} -e ${ssh} --rsync-path 'sudo rsync' dist/ h1:/srv/app/)
+const rsync = sh`[ -d dist ] || npm run build
+changes=$(rsync -ai --delete -e ${ssh} --rsync-path 'sudo rsync' dist/ h1:/srv/app/)
 [ -z "$changes" ] || ssh -F ${sshConfig} h1 sudo systemctl restart app`
-const contenders = {
-  andamio: 'node deploy.mjs -i lab.yaml',
-  rsync: rsync(),
-  'rsync --checksum --fsync': rsync('--checksum', '--fsync'),
-}
+const contenders = { andamio: 'node deploy.mjs -i lab.yaml', rsync }
 
 function writeProject(size: number): void {
   const sources = Array.from({ length: size }, (_, index) => [
@@ -96,6 +92,7 @@ try {
     samples,
   }))
   await saveResults({ cells, versions: { rsync: /[\d.]+/.exec(await run(1, 'rsync --version'))?.[0] ?? '' } })
+  await writePerformancePage()
 } finally {
   await Promise.all([remove(), project.remove()])
 }
