@@ -8,7 +8,7 @@ const commands = [
   'npx andamio kubectl get nodes',
   "echo 'Hello from my laptop' > greeting.txt",
   'npx clienteFileManager --lab lab 127.0.0.1 upload greeting.txt',
-  'npx andamio ssh nfs -- sudo cat /mnt/nfs-share/FileManagerDir/greeting.txt',
+  'npx andamio ssh nfs -- cat /mnt/nfs-share/FileManagerDir/greeting.txt',
 ]
 
 /** In pixels, for a 14 px monospace font. */

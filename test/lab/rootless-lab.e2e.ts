@@ -52,21 +52,16 @@ const kubectl = (args: string) => laptop.sh(`~/kubectl --kubeconfig ~/.kube/conf
 const readNetwork = () =>
   laptop.administer('ip -brief link; ip route; ip netns; nft --stateless list ruleset; sysctl net.ipv4.ip_forward')
 
-/** Pastes sections of "Your first lab". `forward` keeps running, as in a second terminal. */
+/** Pastes sections of "Your first lab". */
 async function paste(...sections: readonly number[]): Promise<void> {
-  try {
-    for (const example of sections.flatMap(readSection)) {
-      const script = example.command.endsWith(' forward')
-        ? `setsid ${example.command} >~/forward.log 2>&1 </dev/null & echo $! >~/forward.pid
-timeout 60 sh -c 'until grep -qs server-service ~/forward.log; do sleep 0.2; done'; cat ~/forward.log`
-        : `{ ${example.command}; } 2>&1 || echo "exit $?"`
-      const output = await laptop.sh(script)
-      expectShown(example, output)
-      const exit = { 'npx andamio up --check': '2', 'npx andamio status': '70' }[example.command]
-      expect.soft(/^exit (\d+)$/m.exec(output)?.[1], `exit status of ${example.command}`).toBe(exit)
-    }
-  } finally {
-    await laptop.sh('[ ! -e ~/forward.pid ] || kill -TERM -$(cat ~/forward.pid); rm -f ~/forward.*')
+  // Each command has a shell of its own, which repeats the page's `env`.
+  let env = ''
+  for (const example of sections.flatMap(readSection)) {
+    const output = await laptop.sh(sh`bash -c ${`${env}\n${example.command}`} 2>&1 || echo "exit $?"`)
+    expectShown(example, output)
+    const exit = { 'npx andamio up --check': '2', 'andamio status': '70' }[example.command]
+    expect.soft(/^exit (\d+)$/m.exec(output)?.[1], `exit status of ${example.command}`).toBe(exit)
+    if (example.command.startsWith('eval ')) env = example.command
   }
 }
 
@@ -89,7 +84,10 @@ step(
   firstUp,
 )
 
-step('"Your first lab" prints what the page shows', () => paste(3, 4, 5))
+step('"Your first lab" prints what the page shows', async () => {
+  await paste(3, 4, 5)
+  await succeed('forward', '--stop')
+})
 
 step("the client and the user's own kubectl work, and a second up changes nothing", async () => {
   await upload('first.txt')
