@@ -3,7 +3,9 @@
  * page has it. Needs root and tmux.
  */
 import { afterAll, beforeAll, expect } from 'vitest'
+import { sh } from '../../engine/shell/sh.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
+import manifest from '../../package.json' with { type: 'json' }
 import { readDemonstration, typePart } from '../support/file-manager-lab/demonstration.ts'
 import { firstUp } from '../support/lab-fixture.ts'
 import { useOrdinaryUser, wholeMirror } from '../support/ordinary-user.ts'
@@ -14,7 +16,13 @@ const user = useOrdinaryUser([...wholeMirror, crictlProgram], 'student')
 let terminal: Terminal
 
 beforeAll(async () => {
-  terminal = await openTerminal(user.within)
+  // npx changes the mode of the package's programs, so the user must own them, as in a checkout of their own.
+  const own = sh`for program in ${Object.values(manifest.bin)}; do
+  install -D -o ${user.uid} "$program" ${user.home}/.programs/"$program"
+  mount --bind ${user.home}/.programs/"$program" "$program"
+done
+exec "$@"`
+  terminal = await openTerminal(['unshare', '--mount', 'sh', '-euc', own, 'sh', ...user.within])
 })
 afterAll(async () => {
   await terminal.close()
