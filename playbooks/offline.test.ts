@@ -64,7 +64,10 @@ test.each(['vagrant', 'multipass', 'docker'])('%s shows the whole job, then what
 
 test.each(['vagrant', 'multipass', 'docker'])('down of %s says only that there is no lab', async inventory => {
   const { exit, stdout } = await check('down', inventory)
-  expect(stdout.trim().split('\n').slice(1)).toEqual([expect.stringContaining(`There is no lab ${inventory}`)])
+  expect(stdout.trim().split('\n').slice(1)).toEqual([
+    expect.stringContaining(`There is no lab ${inventory}`),
+    'Nothing to do: there is nothing to remove',
+  ])
   expect(exit).toBe(0)
 })
 

@@ -84,6 +84,8 @@ export function prettyReporter(options: PrettyOptions): Reporter {
         clearInterval(clock)
         terminal?.finish()
       }
+      if (heldBack && event.type === 'run.end' && event.exit === 0)
+        stream.write(`${style.good('Nothing to do: there is nothing to remove')}\n`)
       if (heldBack && isNoteworthy(event)) {
         const lines = heldBack
         heldBack = undefined

@@ -110,7 +110,7 @@ async function isImplied({ inventory, isFromVariable, isMachineDefault }: Option
   const { ANDAMIO_INVENTORY: selected } = process.env
   if (selected && !is(selected)) return false
   if (findProjectInventory()) return is(projectInventory) && optsIn(await readProjectInventory())
-  // A user who has typed --inventory keeps it, because the default may change.
+  // A user who has typed the option keeps it, because the default may change.
   if (!isFromVariable && !isMachineDefault) return false
   if (isRoot() && whyUnsupported() === undefined) return is(defaultInventory)
   const marked = findMarkedInventory()

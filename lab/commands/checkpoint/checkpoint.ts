@@ -245,7 +245,7 @@ async function revert(run: Run, store: CheckpointStore, name: string): Promise<v
     )
   })
   if (options.check) return conclude(run, `the lab "${lab.name}" would go back to ${saved}`)
-  if (starting.length === 0) suggest(run, commandFor(lab, 'up'), 'to start it, repair it and apply the inventory')
+  if (starting.length === 0) suggest(run, commandFor(lab, 'up'), 'to start it, and apply the inventory')
   else if (expected.length === 0) suggest(run, commandFor(lab, 'status'), 'to see whether its services have started')
   conclude(run, `the lab "${lab.name}" is ${starting.length === 0 ? 'stopped and ' : ''}back at ${saved}`)
 }
