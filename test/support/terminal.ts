@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { expect } from 'vitest'
+import { expect, vi } from 'vitest'
 import { runTool } from '../../kube/images/tool.ts'
 
 export interface Terminal {
@@ -28,7 +28,7 @@ export async function openTerminal(within: readonly string[]): Promise<Terminal>
 
   const shell = ['/usr/bin/env', 'TERM=screen', 'PS1=$ ', '/bin/bash', '--norc']
   await tmux('new-session', '-d', '-x', '200', '-y', '50', ...within, ...shell)
-  await expect.poll(readScreen, { timeout: 60_000 }).toMatch(/\$$/)
+  await vi.waitFor(async () => expect(await readScreen()).toMatch(/\$$/), 60_000)
   return {
     async type(line) {
       const lines = await enter(line)
