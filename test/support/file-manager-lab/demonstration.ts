@@ -9,7 +9,7 @@ import type { Terminal } from '../terminal.ts'
 /** A pattern, and how often the output must have it. */
 type Sight = readonly [pattern: RegExp, times: number]
 
-const listed = (times: number): Sight => [/^demo\.txt\s+test1\.txt\s+test2\.txt/gm, times]
+const listed = (times: number): Sight => [/demo\.txt *\n.*test1\.txt *\n.*test2\.txt/g, times]
 const mounted = (times: number): Sight => [/nfs-share\S* on \/app\/FileManagerDir type nfs4/g, times]
 const content: Sight = [/^Este es el archivo de prueba 1/gm, 1]
 
