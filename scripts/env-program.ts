@@ -51,7 +51,7 @@ export async function envProgram(args: readonly string[]): Promise<ExitCode> {
     const { lab, inventory, terminal, advice, isDefault } = found
     return print(
       ['_andamio_select', programsFolder, terminal.folder, terminal.kubeconfig, inventory, isDefault ? inventory : ''],
-      [...(quiet ? [] : [`In this terminal, andamio, kubectl and Helm now mean the lab ${lab}.`]), ...advice],
+      [...(quiet ? [] : [`In this terminal, andamio, kubectl and Helm now mean the ${lab}.`]), ...advice],
     )
   })
 }

@@ -1,4 +1,5 @@
 // The lab's side of `andamio env`.
+
 import { statSync } from 'node:fs'
 import { delimiter } from 'node:path'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
@@ -6,6 +7,7 @@ import { programsFolder } from '../../../engine/inventory/called-as.mjs'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { hasHosts } from '../../../engine/play/run-parts.ts'
+import { labelLab } from '../../../engine/report/text.ts'
 import { unknown } from '../../../engine/resource/resource.ts'
 import { KubectlSettings } from '../../../kube/kubectl-settings.ts'
 import type { TerminalLayout } from '../../../kube/terminal.ts'
@@ -16,7 +18,7 @@ import { connectTerminal, createTerminal, locateTerminal } from '../../steps/acc
 import { adviseOnCluster } from '../../steps/cluster/manual-cluster.ts'
 
 export interface Selection {
-  /** `lab (local)` */
+  /** `lab practice (local)` */
   readonly lab: string
   readonly inventory: string
   readonly terminal: TerminalLayout
@@ -39,7 +41,7 @@ export async function selectLab(run: Run): Promise<Selection> {
     ...(await settings.adviseIfUnusable(asked)),
     ...(await settings.adviseIfForeign(asked)),
   ]
-  return { lab: `${name} (${provider})`, inventory: portableName(file), terminal, advice }
+  return { lab: `${labelLab(name)} (${provider})`, inventory: portableName(file), terminal, advice }
 }
 
 function refuseDelimiter(place: string, variable: string, next: string): void {
@@ -54,12 +56,15 @@ async function connect(run: Run, terminal: TerminalLayout): Promise<readonly str
     throw error
   })
   if (advice.is === 'unknown')
-    return [`The lab ${lab.name} does not answer: ${advice.why}. See: ${commandFor(lab, 'status')}`]
+    return [`The ${labelLab(lab.name)} does not answer: ${advice.why}. See: ${commandFor(lab, 'status')}`]
   if (advice.is === 'absent') {
     const isStopped = [...found.values()].some(({ is }) => is === 'stopped')
     const state = isStopped ? 'is stopped' : hasHosts(run) ? 'has no cluster' : 'does not exist'
     return [
-      withOtherLabs(run, `The lab ${lab.name} ${state}. ${adviseOnCluster(run, isStopped ? 'Start it' : 'Build it')}`),
+      withOtherLabs(
+        run,
+        `The ${labelLab(lab.name)} ${state}. ${adviseOnCluster(run, isStopped ? 'Start it' : 'Build it')}`,
+      ),
     ]
   }
   return advice.state

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { loadExistingCa } from '../../../engine/pki/authority.ts'
+import { conclude } from '../../../engine/play/closing.ts'
 import { sharedTarget } from '../../../engine/play/hosts.ts'
 import { loopback, toUnprivilegedPort } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
@@ -114,6 +115,7 @@ export function forwardInBackground(args: readonly string[] = []): Step {
         throw error
       })
       report(run, heading, listening, specs.length === 0)
+      conclude(run, 'forward runs in the background')
     },
   })
 }
@@ -128,6 +130,7 @@ export function stopForward({ hasOtherArguments = false } = {}): Step {
         ? 'Stopped forwarding in the background'
         : 'No port was forwarded in the background'
       run.emit({ type: 'notice', level: 'info', text })
+      conclude(run, 'forward does not run in the background')
     },
   })
 }

@@ -7,7 +7,7 @@ import { adviseUp } from '../../../engine/play/run-parts.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { stopIfFailed } from '../../../engine/play/stop.ts'
 import type { Json } from '../../../engine/report/events.ts'
-import { counted } from '../../../engine/report/text.ts'
+import { counted, labelLab } from '../../../engine/report/text.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { conditionOf, type Node, type Pod } from '../../../kube/api/objects.ts'
 import { formatRestarts, podState } from '../../../kube/api/readiness.ts'
@@ -200,7 +200,7 @@ function requireReady(run: Run, state: LabState): void {
     throw new AndamioError(
       {
         code: 'lab-not-ready',
-        message: `The lab ${run.lab.name} does not exist`,
+        message: `The ${labelLab(run.lab.name)} does not exist`,
         cause: `none of its ${counted(run.lab.hosts.length, 'host')} exists`,
         next: withOtherLabs(run, adviseUp(run, 'Build it')),
       },
@@ -220,7 +220,7 @@ function notReady(
   return new AndamioError(
     {
       code: 'lab-not-ready',
-      message: `The lab ${run.lab.name} is not ready`,
+      message: `The ${labelLab(run.lab.name)} is not ready`,
       cause: [...unavailable, ...unready].join('; '),
       next: withOtherLabs(run, first ? `Begin with ${first.part}: ${first.next}` : adviseOnCluster(run, 'Start it')),
     },
