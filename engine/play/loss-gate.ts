@@ -85,7 +85,9 @@ export class LossGate {
     const isLifted = this.storesProtection && lab.protect === false
     const isProtected = lab.protect || (!isLifted && existsSync(protectionFile(stateFolder)))
     if (isProtected && !question.ignoresProtection) {
-      const rerun = this.storesProtection ? 'this command again.' : `${commandFor(lab, 'up')}\nAfter that, repeat this command.`
+      const rerun = this.storesProtection
+        ? 'this command again.'
+        : `${commandFor(lab, 'up')}\nAfter that, repeat this command.`
       const failure = labProtected(this.#run, losses, question, rerun)
       if (!options.check) throw usageError(failure)
       // The plan lists the losses itself.

@@ -20,6 +20,7 @@ const pastTense = {
   issue: 'issued',
   mount: 'mounted',
   open: 'opened',
+  'power off': 'powered off',
   prepare: 'prepared',
   pull: 'pulled',
   push: 'pushed',

@@ -21,6 +21,9 @@ export const megabytes = (bytes: number): string => `${withThousands(Math.round(
 /** `16 GiB`, `1.5 GiB`. */
 export const gibibytes = (bytes: number): string => `${Number((bytes / 2 ** 30).toFixed(2))} GiB`
 
+/** `41 MB`, `6.14 GiB`. */
+export const formatSize = (bytes: number): string => (bytes < 2 ** 30 ? megabytes : gibibytes)(bytes)
+
 /** `1 host`, `3 hosts`, `1,204 objects`. */
 export const counted = (count: number, noun: string): string =>
   `${withThousands(count)} ${noun}${count === 1 || noun === '' ? '' : 's'}`

@@ -27,7 +27,7 @@ it.each<[string, Attributes, string]>([
     'created, enabled and started ID',
   ],
   ['local-host', { running: [true, false] }, 'stopped the host'],
-  ['local-host', { running: [true, null] }, 'removed the host'],
+  ['local-host', { running: [true, null] }, 'powered off the host'],
   ['host-disk', { bytes: [2 ** 34, null] }, 'removed the disk; size 16 GiB'],
   ['host-disk', { bytes: [2 ** 34, 2 ** 35] }, 'grew the disk; size 16 GiB -> 32 GiB'],
   ['manifest', { object: [null, 'web.yaml'] }, 'created ID'],

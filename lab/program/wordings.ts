@@ -46,7 +46,8 @@ export const wordings: Wordings = {
   ),
   'host-key': thing('the SSH host key', 'fingerprint', 'known'),
   'lab-network': network,
-  'local-host': host,
+  // Its disk is a resource of its own, and a revert ends only the process.
+  'local-host': firstOf(when({ 'power off': becomes('running', null) }, 'the host'), host),
   'login-key': thing("the lab's SSH key", 'fingerprint'),
   'machine-setting': always('set', '%s of this machine'),
   'multipass-instance': host,

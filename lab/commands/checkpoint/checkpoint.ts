@@ -10,7 +10,7 @@ import { playResources } from '../../../engine/play/play.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import type { Change, HostLoss, Notice } from '../../../engine/report/events.ts'
-import { formatNameRanges, megabytes } from '../../../engine/report/text.ts'
+import { formatNameRanges, formatSize } from '../../../engine/report/text.ts'
 import { operator } from '../../../engine/resource/resource.ts'
 import { task } from '../../../engine/resource/task.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
@@ -76,7 +76,7 @@ async function list(run: Run, store: CheckpointStore): Promise<void> {
   print(run, format('NAME', 'SAVED', 'SIZE', 'HOSTS'))
   for (const row of rows) {
     const hosts = row.problem ? `unusable: ${row.problem}` : formatNameRanges(row.hosts)
-    print(run, format(row.checkpoint, row.time ? ageOf(row.time) : '', megabytes(row.bytes), hosts), row)
+    print(run, format(row.checkpoint, row.time ? ageOf(row.time) : '', formatSize(row.bytes), hosts), row)
   }
 }
 
@@ -131,9 +131,9 @@ async function save(run: Run, store: CheckpointStore, name: string): Promise<voi
   }).finally(() => draft && store.removeDrafts())
   remindOfUnfinished(run, 'checkpoint')
   await start(run, running, working)
-  if (options.check) return conclude(run, `the checkpoint ${name} would take up to ${megabytes(bytes)}`)
+  if (options.check) return conclude(run, `the checkpoint ${name} would take up to ${formatSize(bytes)}`)
   suggest(run, commandTo(run, 'revert', name), 'to go back to it')
-  conclude(run, `the lab "${lab.name}" is saved as the checkpoint ${name}, of ${megabytes(store.measure(name))}`)
+  conclude(run, `the lab "${lab.name}" is saved as the checkpoint ${name}, of ${formatSize(store.measure(name))}`)
 }
 
 const listRunning = (hosts: readonly SavedHost[]): readonly string[] =>
@@ -295,7 +295,7 @@ function describeInventoryChange(run: Run, store: CheckpointStore, name: string)
 }
 
 async function remove(run: Run, store: CheckpointStore, name: string): Promise<void> {
-  const size = megabytes(store.measure(name))
+  const size = formatSize(store.measure(name))
   await consent(run, [checkpointLoss(name)])
   const change = { attribute: 'size', before: size, after: null }
   await playChange(run, 'Delete the checkpoint', name, change, () => store.delete(name))
@@ -320,7 +320,7 @@ async function requireRoom(run: Run, bytes: number, hosts: readonly SavedHost[])
     code: 'disk-full',
     message: 'This machine has no room for a copy of the disks; nothing was changed',
     place: run.stateFolder,
-    cause: `about ${megabytes(needed)} are needed, and ${megabytes(free)} are available`,
+    cause: `about ${formatSize(needed)} are needed, and ${formatSize(free)} are available`,
     next: `Free some space. To look for a checkpoint that you no longer need: ${commandTo(run, 'list')}`,
   })
 }
