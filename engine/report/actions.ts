@@ -1,7 +1,7 @@
 // Words a resource's changes as what is done: `installed nginx 1.22`, `stopped the host`. Events keep their attributes.
 import { describeChanges, formatShort, isLate } from './changes.ts'
 import type { Change, ResourceEnd } from './events.ts'
-import { gibibytes, oneLine } from './text.ts'
+import { clip, gibibytes, oneLine } from './text.ts'
 
 const pastTense = {
   add: 'added',
@@ -22,6 +22,7 @@ const pastTense = {
   open: 'opened',
   'power off': 'powered off',
   prepare: 'prepared',
+  prune: 'pruned',
   pull: 'pulled',
   push: 'pushed',
   reboot: 'rebooted',
@@ -29,6 +30,7 @@ const pastTense = {
   release: 'released',
   remove: 'removed',
   repair: 'repaired',
+  'restart or reload': 'restarted or reloaded',
   restore: 'restored',
   'revert to': 'reverted to',
   run: 'ran',
@@ -113,6 +115,15 @@ const starts: Test = change => becomes('running', true)(change) || becomes('stat
 const stops: Test = change => becomes('running', false)(change) || becomes('state', 'stopped')(change)
 const ends: Test = change => named('state', 'running')(change) && disappears(change)
 
+/** The changes do not say whether that is a restart or a reload. */
+const refreshed =
+  (object: string): Wording =>
+  changes => {
+    const stale = changes.find(named('has read'))
+    const reason = stale && `, which had read ${clip(String(stale.before), 80)}`
+    return reason ? always('restart or reload', object + reason, named('has read'))(changes) : undefined
+  }
+
 export const runnable = (object: string): Wording =>
   firstOf(
     when(
@@ -126,8 +137,7 @@ export const runnable = (object: string): Wording =>
       },
       object,
     ),
-    // The changes do not say whether that is a restart or a reload.
-    changes => (changes.some(named('has read')) ? always('refresh', object)(changes) : undefined),
+    refreshed(object),
     always('update', object),
   )
 
@@ -163,6 +173,7 @@ const catalogue: Wordings = {
   file: thing('file %s', 'content', 'type', 'target'),
   'file-set': always('update', 'files of %s'),
   firewall: removable('configure', 'firewall %s'),
+  'folder-pruned': always('prune', '%s'),
   git: thing('git checkout %s', 'commit'),
   group: thing('group %s', 'gid'),
   'host-names': always('update', 'host names %s'),
@@ -195,7 +206,8 @@ export function describeAction(
   more: Wordings = {},
 ): { readonly text: string; readonly details: readonly string[] } | undefined {
   const wording = [catalogue, more].find(wordings => Object.hasOwn(wordings, kind))?.[kind]
-  const action = changes.length > 0 ? wording?.(changes) : undefined
+  // Deletions have lines of their own, so a pruning has no other change.
+  const action = changes.length > 0 || kind.endsWith('-pruned') ? wording?.(changes) : undefined
   if (!action) return undefined
   const verbs = action.verbs.map(verb => (outcome === 'changed' ? pastTense[verb] : verb))
   const listed = verbs.join(', ').replace(/, (?=[^,]*$)/, ' and ')

@@ -26,6 +26,12 @@ it.each<[string, Attributes, string]>([
     { file: [null, hash], enabled: [false, true], running: [false, true] },
     'created, enabled and started ID',
   ],
+  [
+    'systemd-unit',
+    { 'has read': ['an older /a', 'the current one'] },
+    'restarted or reloaded ID, which had read an older /a',
+  ],
+  ['folder-pruned', {}, 'pruned ID'],
   ['local-host', { running: [true, false] }, 'stopped the host'],
   ['local-host', { running: [true, null] }, 'powered off the host'],
   ['host-disk', { bytes: [2 ** 34, null] }, 'removed the disk; size 16 GiB'],
