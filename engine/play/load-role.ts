@@ -44,7 +44,8 @@ export async function loadRole(
   if (!isDefinedRole(role) || typeof role.name !== 'string' || typeof role.resources !== 'function')
     throw invalid(
       'its default export is not a role of this installation of andamio',
-      'Write export default defineRole({ name, resources }). A package must have andamio as a peer dependency.',
+      'Write export default defineRole({ name, resources }). A package must have andamio as a peer dependency.\n' +
+        "If the role's project has andamio installed, use that one: in its folder, type npx andamio.",
     )
   return {
     file,
@@ -110,7 +111,7 @@ function syntaxErrorLine(file: string): string | undefined {
 
 function adviceFor({ code = '', message }: NodeJS.ErrnoException): string {
   if (/Cannot find package 'andamio'/.test(message))
-    return 'Install andamio in the project that has the role (docs/guides/package.md).'
+    return 'Install andamio in the project that has the role (docs/guides/package.md). There, type npx andamio.'
   if (code.startsWith('ERR_REQUIRE') || /outside a module|"cjs" output/.test(message))
     return 'Name the file .mjs or .mts, or set "type": "module" in package.json.'
   return 'Fix the role, then run the same command again.'

@@ -11,6 +11,7 @@ import { isYes, promptUser } from '../../engine/play/prompt.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
 import type { Emit } from '../../engine/report/events.ts'
+import { quote } from '../../engine/shell/quote.ts'
 import { identityFileName, labLayout } from '../../engine/state/layout.ts'
 import {
   describeLab,
@@ -156,7 +157,7 @@ export function wrongLabWarnings(identity: Identity, lab: LabHosts): readonly st
   if (!identity.isNew) {
     if (inventory === undefined || inventory === path) return []
     const built = `The lab ${lab.name} was built from ${show(inventory)}, but this command uses ${lab.file}.`
-    if (existsSync(inventory)) return [`${built} If you meant the first, give --inventory ${show(inventory)}`]
+    if (existsSync(inventory)) return [`${built} If you meant the first, give --inventory ${quote(show(inventory))}`]
     const wasMoved = basename(inventory) === basename(path) && lab.asked?.inventory !== undefined
     return wasMoved ? [] : [`${built} The first was moved or deleted; if you meant it, give it with --inventory.`]
   }
@@ -167,7 +168,7 @@ export function wrongLabWarnings(identity: Identity, lab: LabHosts): readonly st
     .map(other => {
       const stays = `This command is not for your existing lab ${describeLab(other)}, which stays as it is.`
       if (other.inventory !== undefined && other.inventory !== path)
-        return `${stays} If you meant that one, give --inventory ${show(other.inventory)}`
+        return `${stays} If you meant that one, give --inventory ${quote(show(other.inventory))}`
       const settings = { ec2: 'name, provider, region and AWS account', docker: 'name, provider and Docker context' }
       const identifyingSettings = Reflect.get(settings, other.provider) ?? 'name and provider'
       return `${stays} To reach it, use the ${identifyingSettings} that built it. See: ${commandFor({}, 'list')}`
