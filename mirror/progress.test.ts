@@ -24,14 +24,15 @@ test('starts with the estimate, and says what Ctrl-C keeps', () => {
   expect(startBuild().after(0, 'long', {})).toBe('0 %, about 20 min left; Ctrl-C keeps the finished parts')
 })
 
-test.each([
-  0.25, 1, 4,
-])('after a fifth of a build that takes %d times as long, the time left is right to a quarter', factor => {
-  const { after } = startBuild()
-  after(0, 'long', { done: 0, total: 900 })
-  const minutes = Number(/about (\d+) min/.exec(after(240 * factor, 'long', { done: 240, total: 900 }) ?? '')?.[1])
-  expect(Math.abs(minutes / (16 * factor) - 1)).toBeLessThanOrEqual(0.25)
-})
+test.each([0.25, 1, 4])(
+  'after a fifth of a build that takes %d times as long, the time left is right to a quarter',
+  factor => {
+    const { after } = startBuild()
+    after(0, 'long', { done: 0, total: 900 })
+    const minutes = Number(/about (\d+) min/.exec(after(240 * factor, 'long', { done: 240, total: 900 }) ?? '')?.[1])
+    expect(Math.abs(minutes / (16 * factor) - 1)).toBeLessThanOrEqual(0.25)
+  },
+)
 
 test('a minute of downloads at the start does not predict hours', () => {
   expect(startBuild().after(60, 'long', { detail: 'downloading' })).toMatch(/^0 %, about 2\d min left/)

@@ -76,34 +76,31 @@ async function sumsOf(home: string): Promise<readonly string[]> {
 const looks = [['up', '--check', '--diff'], ['drift'], ['doctor'], ['down', '--check']] as const
 const providers = ['local', 'vagrant', 'multipass'] as const
 
-it.each(
-  providers.flatMap(provider => looks.map(([playbook, ...args]) => ({ provider, playbook, args }))),
-)('$playbook $args reports missing hosts of provider $provider, and changes nothing', async ({
-  provider,
-  playbook,
-  args,
-}) => {
-  const home = join(folder, `${provider}-${playbook}-${args.length}`)
-  const inventory = await inventoryOf(provider, home)
-  const before = await sumsOf(home)
-  const { exit, stdout, stderr } = await runInProcess(playbook, [...args, '--json', '--inventory', inventory], {
-    HOME: home,
-    XDG_STATE_HOME: join(home, 'state'),
-    XDG_CACHE_HOME: join(home, 'cache'),
-    // Other programs write here when they are asked for their version.
-    VAGRANT_HOME: join(folder, 'vagrant'),
-    XDG_CONFIG_HOME: join(folder, 'config'),
-    LIBVIRT_DEFAULT_URI: `qemu:///system?socket=${join(folder, 'no-libvirtd')}`,
-  })
-  const events = eventsOf(stdout)
-  const ends = events.filter((event): event is ResourceEnd => event.type === 'resource.end')
-  const failed = events.flatMap(event => ('failure' in event && event.failure ? [event.failure] : []))
-  expect(failed, stderr).toEqual([])
-  // `doctor` reports what prevents hosts on this machine.
-  expect(playbook === 'doctor' ? [0, 70] : playbook === 'down' ? [0] : [2, 3]).toContain(exit)
-  const outcomes = new Set(ends.map(({ outcome }) => outcome))
-  expect([...outcomes].filter(outcome => outcome === 'changed' || outcome === 'failed')).toEqual([])
-  if (playbook === 'up') expect(outcomes).toContain('would-change')
-  if (playbook === 'up' && provider === 'local') expect(outcomes).not.toContain('unknown')
-  expect(await sumsOf(home)).toEqual(before)
-})
+it.each(providers.flatMap(provider => looks.map(([playbook, ...args]) => ({ provider, playbook, args }))))(
+  '$playbook $args reports missing hosts of provider $provider, and changes nothing',
+  async ({ provider, playbook, args }) => {
+    const home = join(folder, `${provider}-${playbook}-${args.length}`)
+    const inventory = await inventoryOf(provider, home)
+    const before = await sumsOf(home)
+    const { exit, stdout, stderr } = await runInProcess(playbook, [...args, '--json', '--inventory', inventory], {
+      HOME: home,
+      XDG_STATE_HOME: join(home, 'state'),
+      XDG_CACHE_HOME: join(home, 'cache'),
+      // Other programs write here when they are asked for their version.
+      VAGRANT_HOME: join(folder, 'vagrant'),
+      XDG_CONFIG_HOME: join(folder, 'config'),
+      LIBVIRT_DEFAULT_URI: `qemu:///system?socket=${join(folder, 'no-libvirtd')}`,
+    })
+    const events = eventsOf(stdout)
+    const ends = events.filter((event): event is ResourceEnd => event.type === 'resource.end')
+    const failed = events.flatMap(event => ('failure' in event && event.failure ? [event.failure] : []))
+    expect(failed, stderr).toEqual([])
+    // `doctor` reports what prevents hosts on this machine.
+    expect(playbook === 'doctor' ? [0, 70] : playbook === 'down' ? [0] : [2, 3]).toContain(exit)
+    const outcomes = new Set(ends.map(({ outcome }) => outcome))
+    expect([...outcomes].filter(outcome => outcome === 'changed' || outcome === 'failed')).toEqual([])
+    if (playbook === 'up') expect(outcomes).toContain('would-change')
+    if (playbook === 'up' && provider === 'local') expect(outcomes).not.toContain('unknown')
+    expect(await sumsOf(home)).toEqual(before)
+  },
+)

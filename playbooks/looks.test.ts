@@ -93,7 +93,8 @@ describe('while a run holds the lab', () => {
         ),
         data: { heldBy: { playbook: 'up', process: process.pid } },
       })
-    }))
+    }),
+  )
 
   it('verify suggests waiting, not another up', () =>
     holding(async () => {

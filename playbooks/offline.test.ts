@@ -96,19 +96,16 @@ test('ec2 shows hosts, price and plays, but still fails, and saves no plan', asy
   expect([exit, existsSync(plan)]).toEqual([70, false])
 })
 
-test.each([
-  'local',
-  'vagrant',
-  'multipass',
-  'docker',
-  'ec2',
-])('the plan of %s names the whole job in 100 lines', async inventory => {
-  const { stdout, stderr } = await check('up', inventory, '--json')
-  expect(stderr.trimEnd().split('\n').length, stderr).toBeLessThanOrEqual(100)
-  const plays = new Set(eventsOf(stdout).flatMap(event => (event.type === 'resource.end' ? `[${event.play}]` : [])))
-  for (const name of [...plays, 'containerd', 'kubeadm', 'nfs-common', 'Flannel', '/mnt/nfs-share'])
-    expect(stderr).toContain(name)
-})
+test.each(['local', 'vagrant', 'multipass', 'docker', 'ec2'])(
+  'the plan of %s names the whole job in 100 lines',
+  async inventory => {
+    const { stdout, stderr } = await check('up', inventory, '--json')
+    expect(stderr.trimEnd().split('\n').length, stderr).toBeLessThanOrEqual(100)
+    const plays = new Set(eventsOf(stdout).flatMap(event => (event.type === 'resource.end' ? `[${event.play}]` : [])))
+    for (const name of [...plays, 'containerd', 'kubeadm', 'nfs-common', 'Flannel', '/mnt/nfs-share'])
+      expect(stderr).toContain(name)
+  },
+)
 
 test("a new lab's plan lists each change of the user's own role and app, and ends with its blocker", async () => {
   const shipped = readFileSync(new URL('../inventory/vagrant.yaml', import.meta.url), 'utf8')

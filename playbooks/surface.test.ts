@@ -46,17 +46,18 @@ test('a word is either on the page of playbooks, or was released before that pag
 describe.each(readdirSync(releases))('release %s', release => {
   const recorded: Surface = JSON.parse(readFileSync(`${releases}/${release}/surface.json`, 'utf8'))
 
-  test.each(
-    Object.entries(recorded.programs),
-  )('%s still has its recorded arguments, options and exit codes', async (file, program) => {
-    const help = helps.get(file) ?? (await runNode(file, '--help'))
-    helps.set(file, help)
-    const { options, exits } = parseHelp(help)
-    // A flag may gain a short form.
-    expect(missing(program.options, [...options, ...options.map(flags => flags.replace(/^-\w, /, ''))])).toEqual([])
-    expect(missing(program.exits.map(String), exits.map(String))).toEqual([])
-    expect(help).toContain(`[options]${program.args && ` ${program.args}`}`)
-  })
+  test.each(Object.entries(recorded.programs))(
+    '%s still has its recorded arguments, options and exit codes',
+    async (file, program) => {
+      const help = helps.get(file) ?? (await runNode(file, '--help'))
+      helps.set(file, help)
+      const { options, exits } = parseHelp(help)
+      // A flag may gain a short form.
+      expect(missing(program.options, [...options, ...options.map(flags => flags.replace(/^-\w, /, ''))])).toEqual([])
+      expect(missing(program.exits.map(String), exits.map(String))).toEqual([])
+      expect(help).toContain(`[options]${program.args && ` ${program.args}`}`)
+    },
+  )
 
   test('playbooks still have the recorded words, roles, variables and defaults', () => {
     expect(missing(recorded.words, Object.keys(vocabulary))).toEqual([])

@@ -23,15 +23,15 @@ beforeEach(() => {
   initProxyReporting(text => warnings.push(text))
 })
 
-test.each([
-  'http://',
-  '',
-])('requests go through a proxy written with "%s", and its password is masked', async scheme => {
-  useProxy(`${scheme}ana:${proxyPassword}@${(await start()).host}`)
-  expect([await get('https://keys.test/'), await get('http://keys.test/')]).toEqual(['a key', 'a key'])
-  expect(redact(`ana:${proxyPassword}`)).toBe('ana:***')
-  await expect(get('https://other.test/')).rejects.toMatchObject({ code: 'ERR_TLS_CERT_ALTNAME_INVALID' })
-})
+test.each(['http://', ''])(
+  'requests go through a proxy written with "%s", and its password is masked',
+  async scheme => {
+    useProxy(`${scheme}ana:${proxyPassword}@${(await start()).host}`)
+    expect([await get('https://keys.test/'), await get('http://keys.test/')]).toEqual(['a key', 'a key'])
+    expect(redact(`ana:${proxyPassword}`)).toBe('ana:***')
+    await expect(get('https://other.test/')).rejects.toMatchObject({ code: 'ERR_TLS_CERT_ALTNAME_INVALID' })
+  },
+)
 
 test.each([
   ['', 'https', 'requires a login (HTTP 407)'],

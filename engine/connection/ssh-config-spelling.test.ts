@@ -19,21 +19,15 @@ const read = (text: string) => {
 /** Whether OpenSSH's own client accepts the file that was read last. */
 const sshTakes = () => spawnSync('ssh', ['-G', '-F', file, 'web'], { stdio: 'ignore' }).status === 0
 
-it.each([
-  'HostNmae',
-  'Usr',
-  'Prot',
-  'IdentityFiles',
-  'ProxyJmp',
-  'UserKnownHostFile',
-  'Hots',
-  'Incude',
-])('refuses %s as ssh does, in any block', keyword => {
-  const refused = () => read(`Host other\n  ${keyword} one\n`)
-  expect(refused).toThrow(expect.objectContaining({ failure: expect.objectContaining({ place: `${file}:2` }) }))
-  expect(refused).toThrow(`ssh has no keyword ${keyword.toLowerCase()}`)
-  expect(sshTakes()).toBe(false)
-})
+it.each(['HostNmae', 'Usr', 'Prot', 'IdentityFiles', 'ProxyJmp', 'UserKnownHostFile', 'Hots', 'Incude'])(
+  'refuses %s as ssh does, in any block',
+  keyword => {
+    const refused = () => read(`Host other\n  ${keyword} one\n`)
+    expect(refused).toThrow(expect.objectContaining({ failure: expect.objectContaining({ place: `${file}:2` }) }))
+    expect(refused).toThrow(`ssh has no keyword ${keyword.toLowerCase()}`)
+    expect(sshTakes()).toBe(false)
+  },
+)
 
 it('accepts every keyword of ssh', () => {
   const known = execFileSync('ssh', ['-G', '-F', '/dev/null', 'web'], { encoding: 'utf8' })

@@ -102,7 +102,8 @@ describe('sudo', () => {
     withFake({}, async (_, connect) => {
       const result = await (await connect('admin')).exec(`echo 'sudo: ${warning}' >&2; exit 1`, { timeoutSeconds: 9 })
       expect(result).toMatchObject({ code: 1, stderr: `sudo: ${warning}\n` })
-    }))
+    }),
+  )
 
   test('without the permission, the error says which rule to add', () =>
     withFake({ uid: 65534 }, async (_, connect) => {
@@ -207,45 +208,47 @@ describe('a connection that fails', () => {
     await host.close()
   })
 
-  test.each(
-    [0, 1, 7, 60, 61, 200, 3000, 40_000].flatMap(bytes => ['root', 'admin'].map(login => ({ bytes, login }))),
-  )('cut $bytes bytes into an answer to $login: unreachable, never half an answer', async ({ bytes, login }) => {
-    const host = await startFakeHost({ hostKeys: [hostKey] })
-    const wire = await startFaultyProxy(host.port)
-    const connection = await connectSsh('fake', endpoint(wire.port, login))
-    wire.cutAfter(bytes)
-    const run = connection.exec('seq 20000', { reads: true, timeoutSeconds: 20 })
-    await expect(run).rejects.toMatchObject({ exit: 69, failure: { code: 'unreachable' } })
-    await expect(connection.exec('true', { timeoutSeconds: 5 })).rejects.toMatchObject({
-      failure: { code: 'unreachable' },
-    })
-    expect(connection.roundTrips).toBe(0)
-    await connection.close()
-    await wire.close()
-    await host.close()
-  })
+  test.each([0, 1, 7, 60, 61, 200, 3000, 40_000].flatMap(bytes => ['root', 'admin'].map(login => ({ bytes, login }))))(
+    'cut $bytes bytes into an answer to $login: unreachable, never half an answer',
+    async ({ bytes, login }) => {
+      const host = await startFakeHost({ hostKeys: [hostKey] })
+      const wire = await startFaultyProxy(host.port)
+      const connection = await connectSsh('fake', endpoint(wire.port, login))
+      wire.cutAfter(bytes)
+      const run = connection.exec('seq 20000', { reads: true, timeoutSeconds: 20 })
+      await expect(run).rejects.toMatchObject({ exit: 69, failure: { code: 'unreachable' } })
+      await expect(connection.exec('true', { timeoutSeconds: 5 })).rejects.toMatchObject({
+        failure: { code: 'unreachable' },
+      })
+      expect(connection.roundTrips).toBe(0)
+      await connection.close()
+      await wire.close()
+      await host.close()
+    },
+  )
 
-  test.each(
-    [0, 100, 400, 2000, 60_000, 150_000].flatMap(bytes => ['root', 'admin'].map(login => ({ bytes, login }))),
-  )('cut $bytes bytes into an upload by $login: the old file or the new, nothing else', async ({ bytes, login }) => {
-    const host = await startFakeHost({ hostKeys: [hostKey] })
-    const wire = await startFaultyProxy(host.port)
-    const target = writeFolder()
-    const path = join(target, 'file')
-    writeFileSync(path, 'old')
-    const connection = await connectSsh('fake', endpoint(wire.port, login))
-    wire.cutAfter(bytes)
-    const content = Buffer.alloc(200_000, 'new')
-    await expect(upload(connection, { path, content, mode: '0600', owner: '0:0' })).rejects.toMatchObject({
-      exit: 69,
-    })
-    await connection.close()
-    await wire.close()
-    await host.close()
-    await vi.waitUntil(() => host.running === 0, { timeout: 30_000, interval: 10 })
-    expect(readdirSync(target)).toEqual(['file'])
-    expect(readFileSync(path, 'utf8')).toBe('old')
-  })
+  test.each([0, 100, 400, 2000, 60_000, 150_000].flatMap(bytes => ['root', 'admin'].map(login => ({ bytes, login }))))(
+    'cut $bytes bytes into an upload by $login: the old file or the new, nothing else',
+    async ({ bytes, login }) => {
+      const host = await startFakeHost({ hostKeys: [hostKey] })
+      const wire = await startFaultyProxy(host.port)
+      const target = writeFolder()
+      const path = join(target, 'file')
+      writeFileSync(path, 'old')
+      const connection = await connectSsh('fake', endpoint(wire.port, login))
+      wire.cutAfter(bytes)
+      const content = Buffer.alloc(200_000, 'new')
+      await expect(upload(connection, { path, content, mode: '0600', owner: '0:0' })).rejects.toMatchObject({
+        exit: 69,
+      })
+      await connection.close()
+      await wire.close()
+      await host.close()
+      await vi.waitUntil(() => host.running === 0, { timeout: 30_000, interval: 10 })
+      expect(readdirSync(target)).toEqual(['file'])
+      expect(readFileSync(path, 'utf8')).toBe('old')
+    },
+  )
 
   test('a session that ends without a status counts as no answer, even with output', () =>
     withFake({ omitsExitStatus: true }, async (_, connect) => {

@@ -36,17 +36,15 @@ const between = (change: (sent: Buffer) => Buffer): Connection => ({
   },
 })
 
-test.each([
-  1,
-  pieceBytes - 1,
-  pieceBytes,
-  pieceBytes + 1,
-])('%i bytes above the limit of small files arrive completely', async more => {
-  const content = Buffer.alloc(1024 * 1024 + more, 'content\0\n')
-  await put(local, content)
-  expect(readFileSync(path).equals(content)).toBe(true)
-  expect(readdirSync(folder)).toEqual(['file'])
-})
+test.each([1, pieceBytes - 1, pieceBytes, pieceBytes + 1])(
+  '%i bytes above the limit of small files arrive completely',
+  async more => {
+    const content = Buffer.alloc(1024 * 1024 + more, 'content\0\n')
+    await put(local, content)
+    expect(readFileSync(path).equals(content)).toBe(true)
+    expect(readdirSync(folder)).toEqual(['file'])
+  },
+)
 
 test('works without openssl, too', async () => {
   const programs = join(top, 'programs')

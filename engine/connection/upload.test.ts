@@ -142,17 +142,18 @@ describe('upload', () => {
   })
 
   // Within a header and a content, and at the end of one.
-  test.each([
-    0, 1, 512, 560, 1024, 1100, 1536, 1540,
-  ])('cut after %i bytes, the old content stays and no partial file', async bytes => {
-    writeFileSync(path, 'old')
-    chmodSync(path, 0o600)
-    await expect(
-      upload(cutAfter(bytes), { path, content: 'new content'.repeat(5), mode: '0600', owner }),
-    ).rejects.toThrow()
-    expect(readFileSync(path, 'utf8')).toBe('old')
-    expect(readdirSync(folder)).toHaveLength(1)
-  })
+  test.each([0, 1, 512, 560, 1024, 1100, 1536, 1540])(
+    'cut after %i bytes, the old content stays and no partial file',
+    async bytes => {
+      writeFileSync(path, 'old')
+      chmodSync(path, 0o600)
+      await expect(
+        upload(cutAfter(bytes), { path, content: 'new content'.repeat(5), mode: '0600', owner }),
+      ).rejects.toThrow()
+      expect(readFileSync(path, 'utf8')).toBe('old')
+      expect(readdirSync(folder)).toHaveLength(1)
+    },
+  )
 
   test('nothing of the content or its checksum is in argv', async () => {
     let seen = ''

@@ -98,19 +98,16 @@ it('destroys nothing if that backup fails, and --yes makes none', async () => {
   expect([asked.log, unasked.log]).toEqual([['disk-full'], wiped])
 })
 
-it.each([
-  'yes',
-  'prune-data',
-  'take-over',
-  'none',
-  'given',
-] as const)('a protected lab refuses a loss that needs %s, with every flag', async consent => {
-  const { run, log, failures, play, wipe, change } = start({ yes: true, pruneData: true, takeOver: ['a'] })
-  writeFileSync(protectionFile(run.stateFolder), '')
-  await play('a', change('harmless'), wipe(consent))
-  expect(log).toEqual(['harmless', 'lab-protected'])
-  expect(failures[0]?.cause).toContain('a: its disk')
-})
+it.each(['yes', 'prune-data', 'take-over', 'none', 'given'] as const)(
+  'a protected lab refuses a loss that needs %s, with every flag',
+  async consent => {
+    const { run, log, failures, play, wipe, change } = start({ yes: true, pruneData: true, takeOver: ['a'] })
+    writeFileSync(protectionFile(run.stateFolder), '')
+    await play('a', change('harmless'), wipe(consent))
+    expect(log).toEqual(['harmless', 'lab-protected'])
+    expect(failures[0]?.cause).toContain('a: its disk')
+  },
+)
 
 it.each([
   [true, ['May destroy on a: its cluster']],

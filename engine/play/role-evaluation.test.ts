@@ -90,18 +90,17 @@ it('names both roles even if only their commands differ', async () => {
   expect((await run([role('one', () => make('date')), role('other', () => make('date'))])).exit).toBe(0)
 })
 
-it.each([
-  'os of b',
-  'adresses of a',
-  'sauce',
-])('refuses the fact %s, which no step provides, in check mode too', async name => {
-  const asks = role('asks', ({ lab }) => [file({ path: join(folder, 'never'), content: lab.fact<string>(name) })])
-  for (const check of [true, false])
-    expect(failureOf(await run([asks], { check }))).toMatchObject({
-      code: 'playbook-invalid',
-      message: expect.stringMatching(/no step provides the fact|the lab has no host b/),
-    })
-})
+it.each(['os of b', 'adresses of a', 'sauce'])(
+  'refuses the fact %s, which no step provides, in check mode too',
+  async name => {
+    const asks = role('asks', ({ lab }) => [file({ path: join(folder, 'never'), content: lab.fact<string>(name) })])
+    for (const check of [true, false])
+      expect(failureOf(await run([asks], { check }))).toMatchObject({
+        code: 'playbook-invalid',
+        message: expect.stringMatching(/no step provides the fact|the lab has no host b/),
+      })
+  },
+)
 
 it('knows the facts of a step that a playbook of 0.4.0 has extended with tells', async () => {
   const asks = role('asks', ({ lab }) => ['ours', 'theirs'].flatMap(name => lab.fact<[]>(name).value ?? []))

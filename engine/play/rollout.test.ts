@@ -160,18 +160,16 @@ describe('a role that is used twice', () => {
 
   const before = { stage: 'before-cluster' } as const
 
-  it.each([
-    {},
-    { serial: 1 },
-    { after: ['release'] },
-    before,
-  ])('must not declare a file in two ways, also with %j', async more => {
-    for (const check of [true, false]) {
-      const { exit, events } = await run([use({ text: 'one' }), use({ text: 'two' }, more)], { check })
-      expect([exit, released()]).toEqual([70, []])
-      expect(JSON.stringify(events)).toContain('in two ways')
-    }
-  })
+  it.each([{}, { serial: 1 }, { after: ['release'] }, before])(
+    'must not declare a file in two ways, also with %j',
+    async more => {
+      for (const check of [true, false]) {
+        const { exit, events } = await run([use({ text: 'one' }), use({ text: 'two' }, more)], { check })
+        expect([exit, released()]).toEqual([70, []])
+        expect(JSON.stringify(events)).toContain('in two ways')
+      }
+    },
+  )
 
   it('may declare it in the same way in both stages', async () => {
     const entries = [use({ text: 'one' }, before), use({ text: 'one' })]

@@ -46,25 +46,25 @@ it('reports hosts without access once', () => {
   ])
 })
 
-it.each([
-  'check',
-  'sideBySide',
-] as const)('the last 25 lines of the sample %s have its warnings and addresses', name => {
-  const events = runs[name]()
-  const notice = { type: 'notice', at: events[0]?.at ?? '' } as const
-  const early: Event = { ...notice, level: 'warning', text: 'The key expires.' }
-  const address: Event = { ...notice, level: 'info', text: 'App shop:\nhttp://10.0.0.5:30080', closing: true }
-  const stream = new Sink(80)
-  const reporter = prettyReporter({ stream, tty: false, diff: false, verbose: true })
-  for (const event of events.toSpliced(1, 0, early, early, address)) reporter.on(event)
-  const lines = stream.text.split('\n')
-  expect(lines.slice(0, -25).join()).toContain(early.text)
-  expect(lines.slice(0, -25).join()).not.toContain('App shop')
-  expect(lines.slice(-25).filter(line => /The key|http:/.test(line))).toEqual([
-    '  ! The key expires.',
-    '  http://10.0.0.5:30080',
-  ])
-})
+it.each(['check', 'sideBySide'] as const)(
+  'the last 25 lines of the sample %s have its warnings and addresses',
+  name => {
+    const events = runs[name]()
+    const notice = { type: 'notice', at: events[0]?.at ?? '' } as const
+    const early: Event = { ...notice, level: 'warning', text: 'The key expires.' }
+    const address: Event = { ...notice, level: 'info', text: 'App shop:\nhttp://10.0.0.5:30080', closing: true }
+    const stream = new Sink(80)
+    const reporter = prettyReporter({ stream, tty: false, diff: false, verbose: true })
+    for (const event of events.toSpliced(1, 0, early, early, address)) reporter.on(event)
+    const lines = stream.text.split('\n')
+    expect(lines.slice(0, -25).join()).toContain(early.text)
+    expect(lines.slice(0, -25).join()).not.toContain('App shop')
+    expect(lines.slice(-25).filter(line => /The key|http:/.test(line))).toEqual([
+      '  ! The key expires.',
+      '  http://10.0.0.5:30080',
+    ])
+  },
+)
 
 it.each([
   [0, 1],

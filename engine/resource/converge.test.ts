@@ -186,16 +186,16 @@ describe('check mode', () => {
     })
   })
 
-  it.each([
-    true,
-    false,
-  ])('fails for a state that cannot be reached, in check mode (%s) as in the real run', async check => {
-    const world = new World()
-    const list = [world.resource('a', { needs: ref('x') }), world.resource('b')]
-    const error = await world.converge(list, check).catch(error => error)
-    expect(error.failure).toEqual({ code: 'cannot', message: 'a cannot be on' })
-    expect(world.applied).toEqual([])
-  })
+  it.each([true, false])(
+    'fails for a state that cannot be reached, in check mode (%s) as in the real run',
+    async check => {
+      const world = new World()
+      const list = [world.resource('a', { needs: ref('x') }), world.resource('b')]
+      const error = await world.converge(list, check).catch(error => error)
+      expect(error.failure).toEqual({ code: 'cannot', message: 'a cannot be on' })
+      expect(world.applied).toEqual([])
+    },
+  )
 
   it('predicts a state that only another change can make possible', async () => {
     const make = (world: World) => [world.resource('x', { brings: ['a'] }), world.resource('a', { needs: ref('x') })]

@@ -21,17 +21,16 @@ chown -hR 77:77 .; ${script}; sha256sum /srv/a.pack | cut -c 1-64`)
 const clean = () => root().sh('rm -rf /srv/to /var/lib/andamio/archives')
 const listing = () => root().sh("find /srv/to -mindepth 1 -printf '%P %m %u\\n' | LC_ALL=C sort")
 
-test.each([
-  tar,
-  'tar -cf ../a.pack .',
-  'zip -qry ../a.pack tool-1',
-])('obeys the laws, with another owner and mode than in the archive (ansible#57303, ansible#29682): %s', async script => {
-  await clean()
-  const wish = await packed(script, { owner: 'daemon', exclude: ['READ*'] })
-  await assertResourceContract(root(), { wish, undo: archiveAbsent(path) })
-  await runAsPredicted(root(), wish)
-  expect(await listing()).toBe('tool 755 daemon\ntool/bin 755 daemon\ntool/bin/tool 755 daemon\ntool/link 777 daemon')
-})
+test.each([tar, 'tar -cf ../a.pack .', 'zip -qry ../a.pack tool-1'])(
+  'obeys the laws, with another owner and mode than in the archive (ansible#57303, ansible#29682): %s',
+  async script => {
+    await clean()
+    const wish = await packed(script, { owner: 'daemon', exclude: ['READ*'] })
+    await assertResourceContract(root(), { wish, undo: archiveAbsent(path) })
+    await runAsPredicted(root(), wish)
+    expect(await listing()).toBe('tool 755 daemon\ntool/bin 755 daemon\ntool/bin/tool 755 daemon\ntool/link 777 daemon')
+  },
+)
 
 test('a folder that is made earlier keeps its owner and mode (ansible#68929)', async () => {
   await clean()

@@ -30,15 +30,9 @@ test.each([
   expect(pattern.isMalformed).toBe(false)
 })
 
-test.each([
-  '*.{a,b',
-  '*.a,b}',
-  'a.[0-9',
-  'a.0-9]',
-  '[z-a]',
-  '{10..x}',
-  '*.{a, b}',
-  '*.{a}',
-])('%j is malformed', text => {
-  expect(parsePattern('keep', text).isMalformed).toBe(true)
-})
+test.each(['*.{a,b', '*.a,b}', 'a.[0-9', 'a.0-9]', '[z-a]', '{10..x}', '*.{a, b}', '*.{a}'])(
+  '%j is malformed',
+  text => {
+    expect(parsePattern('keep', text).isMalformed).toBe(true)
+  },
+)

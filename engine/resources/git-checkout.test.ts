@@ -48,16 +48,15 @@ test('a branch that moves during the run does not change the commit', async () =
   expect(await version()).toBe('2')
 })
 
-test.each([
-  'echo mine >version',
-  'commit mine',
-  'rm -rf .git; echo mine >version',
-])('local work stays: %s', async script => {
-  await runList(root(), [checkout({ ref: 'v1' })])
-  await inside(path, script)
-  expect(await refusalOf(root(), checkout())).toBe('checkout-modified')
-  expect(await version()).toBe('mine')
-})
+test.each(['echo mine >version', 'commit mine', 'rm -rf .git; echo mine >version'])(
+  'local work stays: %s',
+  async script => {
+    await runList(root(), [checkout({ ref: 'v1' })])
+    await inside(path, script)
+    expect(await refusalOf(root(), checkout())).toBe('checkout-modified')
+    expect(await version()).toBe('mine')
+  },
+)
 
 test('an unknown ref is refused; a repository that does not answer is unknown', async () => {
   expect(await refusalOf(root(), checkout({ ref: 'mian' }))).toBe('git-ref-unknown')

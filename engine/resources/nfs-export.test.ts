@@ -82,12 +82,9 @@ test('check mode predicts that they lose it later', () => {
   expect(last.diff(served(['10.0.0.5'], line('10.0.0.5')), nothing)).toEqual([])
 })
 
-test.each([
-  '10.0.0.5 ',
-  '*',
-  '',
-  '10.0.0.5(rw)',
-  'a b',
-])('client %j could export to everyone, and is refused', client => {
-  expect(() => share([client])).toThrow(TypeError)
-})
+test.each(['10.0.0.5 ', '*', '', '10.0.0.5(rw)', 'a b'])(
+  'client %j could export to everyone, and is refused',
+  client => {
+    expect(() => share([client])).toThrow(TypeError)
+  },
+)

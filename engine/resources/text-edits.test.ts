@@ -35,12 +35,10 @@ test.each<[string, string, Edit, string]>([
   expect(applyEdit(after, edit)).toBe(after)
 })
 
-test.each([
-  '# BEGIN andamio\nx\n',
-  `${block('a')}# END andamio\n`,
-  '# END andamio\n# BEGIN andamio\n',
-])('broken markers are refused: %j', text =>
-  expect(() => applyEdit(text, { block: 'a' })).toThrow('must each occur once'))
+test.each(['# BEGIN andamio\nx\n', `${block('a')}# END andamio\n`, '# END andamio\n# BEGIN andamio\n'])(
+  'broken markers are refused: %j',
+  text => expect(() => applyEdit(text, { block: 'a' })).toThrow('must each occur once'),
+)
 
 test('a line is set once, and all other lines stay', () => {
   const texts = fc.array(fc.constantFrom('a', 'b', ' ', '\n', '\r\n')).map(parts => parts.join(''))

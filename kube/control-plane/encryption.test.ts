@@ -95,20 +95,19 @@ const changes = [
 ] as const
 const cases = [['cp'], ['cp', 'cp2', 'cp3']].flatMap(hosts => changes.map(([from, to]) => ({ hosts, from, to })))
 
-test.each(cases)('$hosts, $from -> $to: Secrets stay readable, whatever follows a kill', async ({
-  hosts,
-  from,
-  to,
-}) => {
-  for (let steps = 0, hasEnded = false; !hasEnded; steps++)
-    for (const next of [to, from, 'key3']) {
-      const servers = new Servers(hosts, from)
-      hasEnded = await servers.converge(to, steps)
-      await servers.converge(next)
-      const inUse = new Set([...hosts.flatMap(host => servers.keysOf(host)), ...servers.stored.values()])
-      expect([...inUse]).toEqual([expect.stringMatching(`^${next}:`)])
-    }
-})
+test.each(cases)(
+  '$hosts, $from -> $to: Secrets stay readable, whatever follows a kill',
+  async ({ hosts, from, to }) => {
+    for (let steps = 0, hasEnded = false; !hasEnded; steps++)
+      for (const next of [to, from, 'key3']) {
+        const servers = new Servers(hosts, from)
+        hasEnded = await servers.converge(to, steps)
+        await servers.converge(next)
+        const inUse = new Set([...hosts.flatMap(host => servers.keysOf(host)), ...servers.stored.values()])
+        expect([...inUse]).toEqual([expect.stringMatching(`^${next}:`)])
+      }
+  },
+)
 
 test('a key is part of no command', async () => {
   const servers = new Servers(['cp'], 'key1')

@@ -23,19 +23,12 @@ test.each([
   expect(locateInRegistry(parseName(name))).toEqual({ repository, tag })
 })
 
-test.each([
-  '',
-  'Hola',
-  'práctica',
-  '../a',
-  'a..b',
-  'a b',
-  'hola:',
-  `hola@${sha256('')}`,
-  `a:${'1'.repeat(129)}`,
-])('refuses the name %j', name => {
-  expect(() => parseName(name)).toThrow('not a valid image name')
-})
+test.each(['', 'Hola', 'práctica', '../a', 'a..b', 'a b', 'hola:', `hola@${sha256('')}`, `a:${'1'.repeat(129)}`])(
+  'refuses the name %j',
+  name => {
+    expect(() => parseName(name)).toThrow('not a valid image name')
+  },
+)
 
 test("the names of the cluster's images and of every app's builds are reserved", () => {
   const names = [

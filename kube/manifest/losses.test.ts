@@ -156,12 +156,15 @@ test.each([
   ['Delete', true, 1],
   ['Retain', true, 0],
   ['Delete', false, 0],
-])('the last pod of a claim with the policy %s (being deleted: %s) takes %i losses', async (policy, isDeleted, count) => {
-  const found = isDeleted ? withMetadata(bound, { deletionTimestamp: '2026-01-02T03:04:05Z' }) : bound
-  const api = { list: async ({ kind }: AnyObject) => [found, volumeWith(policy)].filter(one => one.kind === kind) }
-  expect(await findTerminatingClaimLosses(api as never, [reader(claim)])).toHaveLength(count)
-  expect(await findTerminatingClaimLosses(api as never, [reader(named('other'))])).toEqual([])
-})
+])(
+  'the last pod of a claim with the policy %s (being deleted: %s) takes %i losses',
+  async (policy, isDeleted, count) => {
+    const found = isDeleted ? withMetadata(bound, { deletionTimestamp: '2026-01-02T03:04:05Z' }) : bound
+    const api = { list: async ({ kind }: AnyObject) => [found, volumeWith(policy)].filter(one => one.kind === kind) }
+    expect(await findTerminatingClaimLosses(api as never, [reader(claim)])).toHaveLength(count)
+    expect(await findTerminatingClaimLosses(api as never, [reader(named('other'))])).toEqual([])
+  },
+)
 
 test.each([
   ...['DB_PASS', 'PGPASSWORD', 'MYSQL_PWD', 'SECRET_KEY_BASE', 'apiKey', 'master.key'].map(key => [key, 'a', 'b', 1]),

@@ -90,20 +90,17 @@ describe('identity', () => {
     expect([declared?.object.data, declared?.object.stringData]).toEqual([{ a: 'bmV3', b: 'b2xk' }, undefined])
   })
 
-  test.each([
-    7,
-    'text',
-    null,
-    [null],
-    { ports: 7, template: { spec: { containers: [null, { env: [null] }] } } },
-  ])('leaves the spec %j for the API to refuse', spec => {
-    const documents = [service('s'), deployment('d')].map(object => ({
-      object: { ...object, spec },
-      file: '',
-      place: '',
-    }))
-    expect(orderOf({ name: 'a', documents })).toBe('s d [a]')
-  })
+  test.each([7, 'text', null, [null], { ports: 7, template: { spec: { containers: [null, { env: [null] }] } } }])(
+    'leaves the spec %j for the API to refuse',
+    spec => {
+      const documents = [service('s'), deployment('d')].map(object => ({
+        object: { ...object, spec },
+        file: '',
+        place: '',
+      }))
+      expect(orderOf({ name: 'a', documents })).toBe('s d [a]')
+    },
+  )
 })
 
 describe('order', () => {

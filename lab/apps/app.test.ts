@@ -59,13 +59,12 @@ describe('manifests', () => {
     expect(mistakes[0]?.cause).toMatch(/dev }\n.*aws }$/)
   })
 
-  test.each([
-    { folder: 'gone' },
-    { folder: '.' },
-    { manifests: ['.'] },
-  ])('%o without objects is a mistake', async entry => {
-    expect((await read({ 'README.md': '' }, entry)).mistakes).toHaveLength(1)
-  })
+  test.each([{ folder: 'gone' }, { folder: '.' }, { manifests: ['.'] }])(
+    '%o without objects is a mistake',
+    async entry => {
+      expect((await read({ 'README.md': '' }, entry)).mistakes).toHaveLength(1)
+    },
+  )
 })
 
 describe('images', () => {

@@ -43,19 +43,17 @@ describe('an env file', () => {
     ['A=1\nA=2', '2'],
   ])('%j', (text, value) => expect(parse(text)).toEqual({ A: value }))
 
-  test.each([
-    'B="hunter2',
-    'my hunter2',
-    'B="a"hunter2',
-    'B=hunter2\xf1',
-  ])('%j is refused by its line, unquoted', async line => {
-    const { mistakes } = await read(
-      { secrets: { db: { envFile: ['.env'] } } },
-      { '.env': Buffer.from(`A=1\n${line}\n`, 'latin1') },
-    )
-    expect(mistakes).toMatchObject([{ place: expect.stringMatching(/\.env:2$/) }])
-    expect(JSON.stringify(mistakes)).not.toContain('hunter2')
-  })
+  test.each(['B="hunter2', 'my hunter2', 'B="a"hunter2', 'B=hunter2\xf1'])(
+    '%j is refused by its line, unquoted',
+    async line => {
+      const { mistakes } = await read(
+        { secrets: { db: { envFile: ['.env'] } } },
+        { '.env': Buffer.from(`A=1\n${line}\n`, 'latin1') },
+      )
+      expect(mistakes).toMatchObject([{ place: expect.stringMatching(/\.env:2$/) }])
+      expect(JSON.stringify(mistakes)).not.toContain('hunter2')
+    },
+  )
 })
 
 const fromEnv = { secrets: { db: { envFile: ['.env'] } } }

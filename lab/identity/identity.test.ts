@@ -22,20 +22,21 @@ const unchanged = { exit: 0, changes: [] }
 const damages = { intact: () => undefined, missing: rmSync, damaged: (path: string) => writeFileSync(path, '{"prov') }
 const providers = ['local', 'docker', 'multipass', 'static'] as const
 
-test.each(
-  providers.flatMap(provider => Object.entries(damages).map(damage => [provider, ...damage] as const)),
-)('down of other providers leaves a %s lab whose record is %s', async (provider, _, damage) => {
-  const lab = machine.lab(provider)
-  const { folder } = await machine.up(lab)
-  const files = readTree(folder)
-  damage(join(folder, identityFileName))
-  for (const other of providers.filter(other => other !== provider))
-    expect((await machine.down(machine.lab(other))).exit).toBe(0)
-  expect(await machine.up(lab)).toMatchObject({ ...unchanged, folder })
-  expect(readTree(folder)).toEqual(files)
-  await machine.down(lab)
-  expect(existsSync(labsFolder())).toBe(false)
-})
+test.each(providers.flatMap(provider => Object.entries(damages).map(damage => [provider, ...damage] as const)))(
+  'down of other providers leaves a %s lab whose record is %s',
+  async (provider, _, damage) => {
+    const lab = machine.lab(provider)
+    const { folder } = await machine.up(lab)
+    const files = readTree(folder)
+    damage(join(folder, identityFileName))
+    for (const other of providers.filter(other => other !== provider))
+      expect((await machine.down(machine.lab(other))).exit).toBe(0)
+    expect(await machine.up(lab)).toMatchObject({ ...unchanged, folder })
+    expect(readTree(folder)).toEqual(files)
+    await machine.down(lab)
+    expect(existsSync(labsFolder())).toBe(false)
+  },
+)
 
 test('another Docker daemon has another lab, and another address of the same daemon has not', async () => {
   const lab = machine.lab('docker')

@@ -134,18 +134,21 @@ test('a suggested command names `local` if the user did: a plain one may mean an
 test.each([
   ['.', 'lab: shop', 'andamio.yaml is not used, because it has no apps'],
   ['src', 'apps: {}', '../andamio.yaml is not used, because it is in another folder'],
-])('in the folder %s of a project with `%s`, a command says that it means another lab', async (folder, text, warning) => {
-  const project = process.env.XDG_STATE_HOME ?? ''
-  mkdirSync(join(project, 'src'))
-  writeFileSync(join(project, 'andamio.yaml'), text)
-  const cwd = process.cwd()
-  onTestFinished(() => process.chdir(cwd))
-  process.chdir(join(project, folder))
-  const run = (...args: string[]) =>
-    runInProcess('status', ['--json', ...args], { XDG_STATE_HOME: project }, () => [stepOf(() => undefined)])
-  expect((await run()).stdout).toContain(warning)
-  expect((await run('-i', 'local')).stdout).not.toContain('is not used')
-})
+])(
+  'in the folder %s of a project with `%s`, a command says that it means another lab',
+  async (folder, text, warning) => {
+    const project = process.env.XDG_STATE_HOME ?? ''
+    mkdirSync(join(project, 'src'))
+    writeFileSync(join(project, 'andamio.yaml'), text)
+    const cwd = process.cwd()
+    onTestFinished(() => process.chdir(cwd))
+    process.chdir(join(project, folder))
+    const run = (...args: string[]) =>
+      runInProcess('status', ['--json', ...args], { XDG_STATE_HOME: project }, () => [stepOf(() => undefined)])
+    expect((await run()).stdout).toContain(warning)
+    expect((await run('-i', 'local')).stdout).not.toContain('is not used')
+  },
+)
 
 test.each([
   ['roles: [./web]', 'in a script', undefined, false, false],

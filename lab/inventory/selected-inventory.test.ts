@@ -90,11 +90,14 @@ test.each([
   ['shop/andamio.yaml', 'shop/src', {}, false],
   ['term.yaml', '.', {}, false],
   ['term.yaml', 'shop', { inventory: 'andamio.yaml' }, false],
-])('with the variable %j in %s and %j, printed commands may omit --inventory: %s', async (file, place, values, omits) => {
-  vi.stubEnv('ANDAMIO_INVENTORY', file && join(folder, file))
-  process.chdir(join(folder, place))
-  expect((await chooseForUp(values)).isImpliedInventory).toBe(omits)
-})
+])(
+  'with the variable %j in %s and %j, printed commands may omit --inventory: %s',
+  async (file, place, values, omits) => {
+    vi.stubEnv('ANDAMIO_INVENTORY', file && join(folder, file))
+    process.chdir(join(folder, place))
+    expect((await chooseForUp(values)).isImpliedInventory).toBe(omits)
+  },
+)
 
 test.each([
   ['docker', true],

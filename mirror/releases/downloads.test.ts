@@ -282,14 +282,12 @@ test("skips BuildKit's empty layer, and whiteouts of other files", async () => {
   expect(await pullLayers(own, gzipSync(Buffer.alloc(1024)), others)).toEqual(accepted)
 })
 
-test.each([
-  'bin/.wh.tool',
-  '.wh.bin',
-  'bin/.wh..wh..opq',
-  '.wh..wh..opq',
-])('refuses a program that a later layer removes with %s', async whiteout => {
-  expect(await pullLayers(packTool(), pack({ [whiteout]: '' }))).toEqual(refused('a layer removes bin/tool'))
-})
+test.each(['bin/.wh.tool', '.wh.bin', 'bin/.wh..wh..opq', '.wh..wh..opq'])(
+  'refuses a program that a later layer removes with %s',
+  async whiteout => {
+    expect(await pullLayers(packTool(), pack({ [whiteout]: '' }))).toEqual(refused('a layer removes bin/tool'))
+  },
+)
 
 test.each([
   ['bin/tool', 'bin/other'],

@@ -202,17 +202,18 @@ describe.runIf(needs('linux'))('behind a Unix socket', () => {
     standIn.place = 'unix:///var/run/docker.sock'
   })
 
-  it.each(
-    virtualMachines.engines,
-  )('containers in $OperatingSystem are reached by ports, and get no mirror', async info => {
-    standIn.info = { ...recorded.info, ...info }
-    await convergePlan((await provider()).create())
-    expect(await find()).toMatchObject({ endpoint: { address: '127.0.0.1', port: standIn.sshPort } })
-    expect(standIn.containers.get('andamio-test-cp')?.args).toContain('127.0.0.1::22')
-    const context = createTestContext('docker', { cp: size }, {}, state)
-    const mirrored = await dockerProvider({ ...context, lab: { ...context.lab, source: 'mirror' } }, {}, client())
-    expect(await mirrored.findBlockers?.()).toMatchObject([{ code: 'mirror-not-reached' }])
-  })
+  it.each(virtualMachines.engines)(
+    'containers in $OperatingSystem are reached by ports, and get no mirror',
+    async info => {
+      standIn.info = { ...recorded.info, ...info }
+      await convergePlan((await provider()).create())
+      expect(await find()).toMatchObject({ endpoint: { address: '127.0.0.1', port: standIn.sshPort } })
+      expect(standIn.containers.get('andamio-test-cp')?.args).toContain('127.0.0.1::22')
+      const context = createTestContext('docker', { cp: size }, {}, state)
+      const mirrored = await dockerProvider({ ...context, lab: { ...context.lab, source: 'mirror' } }, {}, client())
+      expect(await mirrored.findBlockers?.()).toMatchObject([{ code: 'mirror-not-reached' }])
+    },
+  )
 
   it('containers whose gateway is this machine are reached at their addresses', async () => {
     await convergePlan((await provider()).create())

@@ -29,24 +29,25 @@ const parts = (time: Clock, reported: string[] = []) => ({
   onRetry: (what: string, _limit: number, detail: string) => void reported.push(`${what}: ${detail}`),
 })
 
-test.each([
-  0, 1, 2, 3, 4, 5, 6, 7, 8,
-])('a call that is throttled %i times is answered in the end, and reports why it waits', async n => {
-  const time = clock()
-  const reported: string[] = []
-  let left = n
-  const answer = withRetries(
-    'runInstances',
-    async () => {
-      if (left-- > 0) throw named('RequestLimitExceeded', 503)
-      return 'made'
-    },
-    parts(time, reported),
-  )
-  expect(await answer).toBe('made')
-  expect(reported).toEqual(Array(n).fill('EC2 to answer RunInstances: AWS throttles requests (RequestLimitExceeded)'))
-  expect(time.slept).toEqual([...time.slept].sort((one, other) => one - other))
-})
+test.each([0, 1, 2, 3, 4, 5, 6, 7, 8])(
+  'a call that is throttled %i times is answered in the end, and reports why it waits',
+  async n => {
+    const time = clock()
+    const reported: string[] = []
+    let left = n
+    const answer = withRetries(
+      'runInstances',
+      async () => {
+        if (left-- > 0) throw named('RequestLimitExceeded', 503)
+        return 'made'
+      },
+      parts(time, reported),
+    )
+    expect(await answer).toBe('made')
+    expect(reported).toEqual(Array(n).fill('EC2 to answer RunInstances: AWS throttles requests (RequestLimitExceeded)'))
+    expect(time.slept).toEqual([...time.slept].sort((one, other) => one - other))
+  },
+)
 
 const refusal = (port: number) =>
   new Promise<Error>((resolve, reject) => {

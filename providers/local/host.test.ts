@@ -48,27 +48,27 @@ it('does not report unreadable things as absent', async () => {
 })
 
 // The messages of QEMU's kvm_cpu_exec and kvm_arch_handle_exit.
-it.each([
-  'KVM: entry failed, hardware error 0x80000021',
-  'KVM internal error. Suberror: 1',
-])('takes a host for stopped, so that up starts it, if it is silent after %j', async error => {
-  const cp = lab.host('cp')
-  await mkdir(cp.folder, { recursive: true })
-  await writeFile(cp.disk, '')
-  await writeFile(cp.process, JSON.stringify(await ownIdentity()))
-  await writeFile(
-    cp.console,
-    `${'booting\r\n'.repeat(20_000)}cp login: ${error}\n${'RAX=0000000000000000\n'.repeat(30)}`,
-  )
-  writeRecord(lab.network, { subnet: '10.55.0.0/24', addresses: { cp: '10.55.0.10' } })
-  recordHypervisor(cp, 'qemu')
-  const { probe } = localHost({ host: 'cp', stateFolder: folder } as Parameters<typeof localHost>[0])
-  const look = async () => [await findHost('cp', lab), probe.of === 'api' && (await probe.read(undefined))]
+it.each(['KVM: entry failed, hardware error 0x80000021', 'KVM internal error. Suberror: 1'])(
+  'takes a host for stopped, so that up starts it, if it is silent after %j',
+  async error => {
+    const cp = lab.host('cp')
+    await mkdir(cp.folder, { recursive: true })
+    await writeFile(cp.disk, '')
+    await writeFile(cp.process, JSON.stringify(await ownIdentity()))
+    await writeFile(
+      cp.console,
+      `${'booting\r\n'.repeat(20_000)}cp login: ${error}\n${'RAX=0000000000000000\n'.repeat(30)}`,
+    )
+    writeRecord(lab.network, { subnet: '10.55.0.0/24', addresses: { cp: '10.55.0.10' } })
+    recordHypervisor(cp, 'qemu')
+    const { probe } = localHost({ host: 'cp', stateFolder: folder } as Parameters<typeof localHost>[0])
+    const look = async () => [await findHost('cp', lab), probe.of === 'api' && (await probe.read(undefined))]
 
-  vi.mocked(sendsSshBanner).mockResolvedValue(false)
-  const why = expect.stringMatching(`"${error}".*local.hypervisor.*stop`)
-  expect(await look()).toMatchObject([{ is: 'stopped', why }, present({ running: false })])
-  // The guest has only printed those words.
-  vi.mocked(sendsSshBanner).mockResolvedValue(true)
-  expect(await look()).toMatchObject([{ is: 'running' }, present({ running: true })])
-})
+    vi.mocked(sendsSshBanner).mockResolvedValue(false)
+    const why = expect.stringMatching(`"${error}".*local.hypervisor.*stop`)
+    expect(await look()).toMatchObject([{ is: 'stopped', why }, present({ running: false })])
+    // The guest has only printed those words.
+    vi.mocked(sendsSshBanner).mockResolvedValue(true)
+    expect(await look()).toMatchObject([{ is: 'running' }, present({ running: true })])
+  },
+)

@@ -30,15 +30,15 @@ test.each<[string, Evidence, RegExp]>([
   expect(findHypervisorBlocker(choice)).toBeUndefined()
 })
 
-test.each<Evidence>([
-  { recorded: ['qemu'] },
-  { configured: 'qemu', recorded: [] },
-])('a lab with %j never changes its kernel by itself', evidence => {
-  expect(findHypervisorBlocker(decideHypervisor({ ...evidence, obstacle }))).toMatchObject({
-    cause: 'KVM is off',
-    next: expect.stringMatching(/turn it on\.\n.*hypervisor: uml/),
-  })
-})
+test.each<Evidence>([{ recorded: ['qemu'] }, { configured: 'qemu', recorded: [] }])(
+  'a lab with %j never changes its kernel by itself',
+  evidence => {
+    expect(findHypervisorBlocker(decideHypervisor({ ...evidence, obstacle }))).toMatchObject({
+      cause: 'KVM is off',
+      next: expect.stringMatching(/turn it on\.\n.*hypervisor: uml/),
+    })
+  },
+)
 
 test('a host that has booted without a record is on User Mode Linux', async () => {
   const host = labLayout(folder).host('cp')

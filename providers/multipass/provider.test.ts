@@ -95,21 +95,20 @@ it.each(['Stopped', 'Suspended', 'Delayed Shutdown', 'STOPPED', 'Deleted'])('sta
   expect(calls('launch')).toEqual([])
 })
 
-it.each([
-  'Unknown',
-  'Unavailable',
-  'Frobnicating',
-])('changes nothing on one that is %s, but can remove it', async was => {
-  recordName(labLayout(here.state).host('cp'), 'test-cp-00c0ffee')
-  simulate({ 'test-cp-00c0ffee': { state: was, ipv4: [] } })
-  expect((await provider().find()).get('cp')).toEqual({
-    is: 'unknown',
-    why: `Multipass reports its state as ${was.toLowerCase()}`,
-  })
-  await expect(convergePlan(provider().create())).rejects.toMatchObject({ failure: { code: 'state-unknown' } })
-  expect(calls('start')).toEqual([])
-  expect(await convergePlan(provider().destroy())).toContain('multipass-instance cp')
-})
+it.each(['Unknown', 'Unavailable', 'Frobnicating'])(
+  'changes nothing on one that is %s, but can remove it',
+  async was => {
+    recordName(labLayout(here.state).host('cp'), 'test-cp-00c0ffee')
+    simulate({ 'test-cp-00c0ffee': { state: was, ipv4: [] } })
+    expect((await provider().find()).get('cp')).toEqual({
+      is: 'unknown',
+      why: `Multipass reports its state as ${was.toLowerCase()}`,
+    })
+    await expect(convergePlan(provider().create())).rejects.toMatchObject({ failure: { code: 'state-unknown' } })
+    expect(calls('start')).toEqual([])
+    expect(await convergePlan(provider().destroy())).toContain('multipass-instance cp')
+  },
+)
 
 it('removes its own instances, also those of hosts that left the inventory, and nothing else', async () => {
   simulate({})

@@ -28,13 +28,12 @@ test('a file beside the inventory must exist, and have its checksum', async () =
   expect(await check(settings)).toContain('right checksum')
 })
 
-test.each([
-  'box: ./debian.box',
-  'box: https://boxes.test/debian',
-  `boxSha256: ${checksum}`,
-])('refuses %s alone', async settings => {
-  await expect(check(settings)).rejects.toMatchObject({ failure: { code: 'inventory-invalid' } })
-})
+test.each(['box: ./debian.box', 'box: https://boxes.test/debian', `boxSha256: ${checksum}`])(
+  'refuses %s alone',
+  async settings => {
+    await expect(check(settings)).rejects.toMatchObject({ failure: { code: 'inventory-invalid' } })
+  },
+)
 
 test('a web page is not taken for the box', async () => {
   const url = await serve(({ url }, response) =>

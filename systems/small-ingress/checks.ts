@@ -2,7 +2,7 @@ import { type Check, expect, oncePerRun } from '../../engine/play/checks.ts'
 import { sharedTarget } from '../../engine/play/hosts.ts'
 import type { Run } from '../../engine/play/run.ts'
 import { pickControlPlane } from '../../kube/api/cluster.ts'
-import type { Ingress, KindRef } from '../../kube/api/objects.ts'
+import type { Ingress, KindRef, Service } from '../../kube/api/objects.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { type ConnectOptions, readBodyPrefix, sendRequest } from '../../kube/checks/http.ts'
@@ -82,8 +82,8 @@ async function exposeNodePort(
 ): Promise<number> {
   const spec = { type: 'NodePort', selector: { app }, ports: [{ port }] }
   await writer.create({ ...service, metadata: { name, namespace }, spec })
-  const created = await writer.get({ ...service, name, namespace })
-  return (created?.spec as { readonly ports: readonly { readonly nodePort: number }[] }).ports[0]?.nodePort ?? 0
+  const created = await writer.get<Service>({ ...service, name, namespace })
+  return created?.spec.ports?.[0]?.nodePort ?? 0
 }
 
 /** Addresses of all Ingress objects that both controllers serve. */

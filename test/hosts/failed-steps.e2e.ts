@@ -197,22 +197,22 @@ describe('local files', () => {
   const fetching = (into: string) =>
     `r.file({ path: '/srv/made', content: v }), r.fetchFile({ from: '/srv/made', into: '${into}' })`
 
-  test.each([h2, h1])('a role on $name after a pending fetch is unknown, and the plan finishes', async ({
-    name,
-    sh,
-  }) => {
-    await writeRole('get', fetching(name))
-    await writeRole('put', `r.folder({ path: '/srv/put', from: '${name}' })`)
-    await user.write(
-      'lab.yaml',
-      inventoryOf(`{ role: ./get.mjs, on: h1 }, { role: ./put.mjs, on: ${name}, after: get }`),
-    )
-    for (const version of ['one', 'two']) {
-      await run(`${up} --var get.v=${version} --check --out plan.json`, 3, 'earlier fetchFile')
-      await run('andamio up --plan plan.json')
-      expect(await sh('cat /srv/put/made')).toBe(version)
-    }
-  })
+  test.each([h2, h1])(
+    'a role on $name after a pending fetch is unknown, and the plan finishes',
+    async ({ name, sh }) => {
+      await writeRole('get', fetching(name))
+      await writeRole('put', `r.folder({ path: '/srv/put', from: '${name}' })`)
+      await user.write(
+        'lab.yaml',
+        inventoryOf(`{ role: ./get.mjs, on: h1 }, { role: ./put.mjs, on: ${name}, after: get }`),
+      )
+      for (const version of ['one', 'two']) {
+        await run(`${up} --var get.v=${version} --check --out plan.json`, 3, 'earlier fetchFile')
+        await run('andamio up --plan plan.json')
+        expect(await sh('cat /srv/put/made')).toBe(version)
+      }
+    },
+  )
 
   test('so does a plan with a local step whose sources are fetched', async () => {
     for (const version of ['one', 'two']) {

@@ -85,17 +85,18 @@ describe('upload', () => {
 })
 
 describe('download', () => {
-  test.each([
-    0, 1, 65_535, 65_536, 65_537, 5_000_001,
-  ])('receives %i bytes unchanged, and leaves no other file', async size => {
-    const { client, data } = await start()
-    const content = randomBytes(size)
-    writeFileSync(join(data, 'a b.bin'), content)
-    expect(await client.run('download "a b.bin"')).toBe(0)
-    expect(everythingIn(client.folder)).toEqual(['a b.bin'])
-    expect(readFileSync(join(client.folder, 'a b.bin')).equals(content)).toBe(true)
-    expect(client.eventsOf('transfer.end')).toMatchObject([{ outcome: 'done', size, resumed: 0 }])
-  })
+  test.each([0, 1, 65_535, 65_536, 65_537, 5_000_001])(
+    'receives %i bytes unchanged, and leaves no other file',
+    async size => {
+      const { client, data } = await start()
+      const content = randomBytes(size)
+      writeFileSync(join(data, 'a b.bin'), content)
+      expect(await client.run('download "a b.bin"')).toBe(0)
+      expect(everythingIn(client.folder)).toEqual(['a b.bin'])
+      expect(readFileSync(join(client.folder, 'a b.bin')).equals(content)).toBe(true)
+      expect(client.eventsOf('transfer.end')).toMatchObject([{ outcome: 'done', size, resumed: 0 }])
+    },
+  )
 
   test('accepts patterns, and reports a missing file', async () => {
     const { client, data } = await start()
@@ -118,28 +119,26 @@ describe('download', () => {
     }
   })
 
-  test.each([
-    'another',
-    'server',
-    'server and more',
-    '',
-  ])('replaces %o only after a confirmation or with --force', async content => {
-    const { client, data } = await start()
-    writeFileSync(join(data, 'a'), 'server and')
-    client.write('a', content)
-    expect(await client.run('download a')).toBe(70)
-    expect(client.questions).toEqual(['a already exists locally and differs. Replace it? [y/N/all] '])
-    expect(client.problems()).toEqual(['a already exists locally and differs'])
-    expect(text(client.folder, 'a')).toBe(content)
-    client.answers.push('y')
-    expect(await client.run('download a')).toBe(0)
-    expect(text(client.folder, 'a')).toBe('server and')
-    client.write('a', content)
-    expect(await client.run('download --force a')).toBe(0)
-    expect(text(client.folder, 'a')).toBe('server and')
-    expect(client.questions).toHaveLength(2)
-    expect(everythingIn(client.folder)).toEqual(['a'])
-  })
+  test.each(['another', 'server', 'server and more', ''])(
+    'replaces %o only after a confirmation or with --force',
+    async content => {
+      const { client, data } = await start()
+      writeFileSync(join(data, 'a'), 'server and')
+      client.write('a', content)
+      expect(await client.run('download a')).toBe(70)
+      expect(client.questions).toEqual(['a already exists locally and differs. Replace it? [y/N/all] '])
+      expect(client.problems()).toEqual(['a already exists locally and differs'])
+      expect(text(client.folder, 'a')).toBe(content)
+      client.answers.push('y')
+      expect(await client.run('download a')).toBe(0)
+      expect(text(client.folder, 'a')).toBe('server and')
+      client.write('a', content)
+      expect(await client.run('download --force a')).toBe(0)
+      expect(text(client.folder, 'a')).toBe('server and')
+      expect(client.questions).toHaveLength(2)
+      expect(everythingIn(client.folder)).toEqual(['a'])
+    },
+  )
 
   test('asks only once if the answer is "all"', async () => {
     const { client, data } = await start()

@@ -133,23 +133,23 @@ describe('a download', () => {
     expect(shown(client.folder)).toEqual(['big'])
   })
 
-  test.each([
-    content.length,
-    1_000_000,
-  ])('starts from the beginning if the file was replaced by %i bytes', async size => {
-    const { data, gate, client: start } = await lab()
-    const client = start()
-    writeFileSync(join(data, 'big'), content)
-    const abort = new AbortController()
-    gate.after(early, () => abort.abort())
-    expect(await client.run('download big', abort.signal)).toBe(130)
-    const changed = Buffer.from(content.subarray(0, size)).fill(7, 0, 10)
-    writeFileSync(join(data, 'big'), changed)
-    expect(await client.run('download big')).toBe(0)
-    expect(client.eventsOf('transfer.end')).toMatchObject([{ resumed: 0 }])
-    expect(same(join(client.folder, 'big'), changed)).toBe(true)
-    expect(everythingIn(client.folder)).toEqual(['big'])
-  })
+  test.each([content.length, 1_000_000])(
+    'starts from the beginning if the file was replaced by %i bytes',
+    async size => {
+      const { data, gate, client: start } = await lab()
+      const client = start()
+      writeFileSync(join(data, 'big'), content)
+      const abort = new AbortController()
+      gate.after(early, () => abort.abort())
+      expect(await client.run('download big', abort.signal)).toBe(130)
+      const changed = Buffer.from(content.subarray(0, size)).fill(7, 0, 10)
+      writeFileSync(join(data, 'big'), changed)
+      expect(await client.run('download big')).toBe(0)
+      expect(client.eventsOf('transfer.end')).toMatchObject([{ resumed: 0 }])
+      expect(same(join(client.folder, 'big'), changed)).toBe(true)
+      expect(everythingIn(client.folder)).toEqual(['big'])
+    },
+  )
 })
 
 describe('the partial file of an interrupted download', () => {

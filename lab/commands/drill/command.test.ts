@@ -17,22 +17,19 @@ const refusal = (code: string) => ({ failure: { code } })
 const record = (lab: FakeLab): string => join(lab.folder, 'state/drill.json')
 const single = { 'control-plane': ['cp'], workers: ['cp'], cluster: ['cp'] }
 
-test.each([
-  'cordon',
-  'service-selector',
-  'service-port',
-  'dns-replicas',
-  'dns-service',
-])('%s is injected, is not judged as repaired, and is undone without a trace', async name => {
-  const lab = new FakeLab(single)
-  const before = structuredClone(lab.objects)
-  await perform(lab, name)
-  expect(lab.objects).not.toEqual(before)
-  await expect(perform(lab, 'judge')).rejects.toMatchObject(refusal('drill-not-repaired'))
-  await expect(perform(lab, 'kubelet')).rejects.toMatchObject(refusal('drill-active'))
-  await perform(lab, 'undo')
-  expect([lab.objects, existsSync(record(lab))]).toEqual([before, false])
-})
+test.each(['cordon', 'service-selector', 'service-port', 'dns-replicas', 'dns-service'])(
+  '%s is injected, is not judged as repaired, and is undone without a trace',
+  async name => {
+    const lab = new FakeLab(single)
+    const before = structuredClone(lab.objects)
+    await perform(lab, name)
+    expect(lab.objects).not.toEqual(before)
+    await expect(perform(lab, 'judge')).rejects.toMatchObject(refusal('drill-not-repaired'))
+    await expect(perform(lab, 'kubelet')).rejects.toMatchObject(refusal('drill-active'))
+    await perform(lab, 'undo')
+    expect([lab.objects, existsSync(record(lab))]).toEqual([before, false])
+  },
+)
 
 test('hints come one by one, and only a right repair ends the drill', async () => {
   const lab = new FakeLab(single)

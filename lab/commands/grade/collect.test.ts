@@ -236,7 +236,8 @@ describe('with a roster', () => {
   })
 
   test.each(['0', '', '-1', 'ten', '1,000'])('refuses --scale "%s"', text =>
-    expect(() => parseScale(text)).toThrow('above 0'))
+    expect(() => parseScale(text)).toThrow('above 0'),
+  )
 
   test("fills the column of Canvas's gradebook, but not for an edited or ungraded result", async () => {
     const roster = `Student,ID,SIS User ID,SIS Login ID,Section,Student shop (77)

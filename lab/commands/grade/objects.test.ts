@@ -63,12 +63,10 @@ function judge(keys: string, objects: readonly object[], kind = 'Pod'): string {
   }
 }
 
-test.each([
-  '{}',
-  'count: { atLeast: 1 }',
-  'expect: { a: { not: 1 } }',
-  'distinct: { a: { atMost: 1 } }',
-])('an empty selection fails %s', check => expect(judge(check, [])).toBe('failed: some: 0 found'))
+test.each(['{}', 'count: { atLeast: 1 }', 'expect: { a: { not: 1 } }', 'distinct: { a: { atMost: 1 } }'])(
+  'an empty selection fails %s',
+  check => expect(judge(check, [])).toBe('failed: some: 0 found'),
+)
 
 test.each([
   ['count: 0', 'failed: some: 2 found, expected 0'],

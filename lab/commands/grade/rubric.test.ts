@@ -34,16 +34,15 @@ test('the rubric of the guide follows the schema', () => {
   expect(followsSchema(parse(example))).toBe(true)
 })
 
-test.each([
-  'file-manager',
-  'kubeadm',
-  'etcd-restore',
-])('%s follows the schema, and its sheet has its points', async name => {
-  expect(followsSchema(parse(read(`rubrics/${name}.yaml`)))).toBe(true)
-  const { checks } = await loadRubric(name)
-  expect(sumPoints(checks.map(({ points }) => ({ points, outcome: 'passed' }))).possible).toBe(10)
-  for (const { id, points } of checks) expect(read(`rubrics/${name}.md`)).toContain(`| \`${id}\` | ${points} |`)
-})
+test.each(['file-manager', 'kubeadm', 'etcd-restore'])(
+  '%s follows the schema, and its sheet has its points',
+  async name => {
+    expect(followsSchema(parse(read(`rubrics/${name}.yaml`)))).toBe(true)
+    const { checks } = await loadRubric(name)
+    expect(sumPoints(checks.map(({ points }) => ({ points, outcome: 'passed' }))).possible).toBe(10)
+    for (const { id, points } of checks) expect(read(`rubrics/${name}.md`)).toContain(`| \`${id}\` | ${points} |`)
+  },
+)
 
 test.each([
   [`${pods}, expct: { a: 1 }`, '3:34', 'checks.0.expct: unknown key'],
@@ -82,17 +81,13 @@ test('reports all mistakes together, a duplicate id among them', () => {
   ])
 })
 
-test.each([
-  '',
-  '[]',
-  'name: a\nchecks: []',
-  'name: a\nchecks: [null]',
-  'name: [',
-  'apiVersion: v1\nkind: Pod',
-])('refuses the file %j, and does not call it an inventory', text => {
-  expect(failureOf(text).code).toBe('rubric-invalid')
-  expect(JSON.stringify(failureOf(text))).not.toContain('inventory')
-})
+test.each(['', '[]', 'name: a\nchecks: []', 'name: a\nchecks: [null]', 'name: [', 'apiVersion: v1\nkind: Pod'])(
+  'refuses the file %j, and does not call it an inventory',
+  text => {
+    expect(failureOf(text).code).toBe('rubric-invalid')
+    expect(JSON.stringify(failureOf(text))).not.toContain('inventory')
+  },
+)
 
 test('an editor marks an unknown key', () => {
   expect(followsSchema(parse(rubricWith(`${pods}, expect: { a: { atleast: 1 } }`)))).toBe(false)

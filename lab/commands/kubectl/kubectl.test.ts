@@ -32,13 +32,10 @@ test.each([
   expect(await relocateFiles(split(line), '/copy')).toEqual({ args: split(args), files: split(files) })
 })
 
-test.each([
-  'apply -f -',
-  'apply -f ~/missing',
-  '-n shop logs -f ~',
-  'exec web -- tail -f ~/web.yaml',
-])('`%s` names no local file', async line =>
-  expect(await relocateFiles(split(line), '/copy')).toEqual({ args: split(line), files: [] }))
+test.each(['apply -f -', 'apply -f ~/missing', '-n shop logs -f ~', 'exec web -- tail -f ~/web.yaml'])(
+  '`%s` names no local file',
+  async line => expect(await relocateFiles(split(line), '/copy')).toEqual({ args: split(line), files: [] }),
+)
 
 const adminConf = JSON.stringify({
   clusters: [{ name: 'lab', cluster: { server: 'https://cp:6443', 'certificate-authority-data': 'YQ==' } }],

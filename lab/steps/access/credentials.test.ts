@@ -51,11 +51,14 @@ it('a down with --limit keeps client credentials', async () => {
 it.each([
   ['demo', [], 'nothing-to-show'],
   ['verify', ['--disturb'], 'nothing-to-disturb'],
-])('%s %s refuses a lab without the system, and asks for confirmation if the lab has it', async (playbook, args, code) => {
-  const none = await run(playbook, ...args, '--yes')
-  expect([none.exit, none.output]).toEqual([64, expect.stringContaining(code)])
-  await writeFile(join(folder, 'lab.yaml'), `${text}vars: { file-manager: { variant: basic } }\n`)
-  expect(await run(playbook, ...args, '--yes')).toEqual({ exit: 64, output: expect.stringContaining(code) })
-  await writeFile(join(folder, 'lab.yaml'), `${text}vars: { file-manager: { variant: advanced2 } }\n`)
-  expect(await run(playbook, ...args)).toEqual({ exit: 64, output: expect.stringContaining('cannot-ask') })
-})
+])(
+  '%s %s refuses a lab without the system, and asks for confirmation if the lab has it',
+  async (playbook, args, code) => {
+    const none = await run(playbook, ...args, '--yes')
+    expect([none.exit, none.output]).toEqual([64, expect.stringContaining(code)])
+    await writeFile(join(folder, 'lab.yaml'), `${text}vars: { file-manager: { variant: basic } }\n`)
+    expect(await run(playbook, ...args, '--yes')).toEqual({ exit: 64, output: expect.stringContaining(code) })
+    await writeFile(join(folder, 'lab.yaml'), `${text}vars: { file-manager: { variant: advanced2 } }\n`)
+    expect(await run(playbook, ...args)).toEqual({ exit: 64, output: expect.stringContaining('cannot-ask') })
+  },
+)

@@ -128,14 +128,14 @@ test('an add-on that refuses our flags is built as before, under the tag of that
   expect(await up('stopped')).toMatchObject({ tag: fallback, outcome: 'ok' })
 })
 
-test.each([
-  released,
-  fallback,
-])('asks no server if an imported archive has the images, with Traefik as %s', async tag => {
-  if (tag === fallback) await provideFallbackBase()
-  const images = [{ name: 'ingress', tag }, ...addOns.slice(1).map(({ image }) => imageContext(image, 'linux/amd64'))]
-  for (const image of images) write(join(cacheFolder(), `images/mirror/${image.name}-${image.tag}.json`))
-  write(importedFile(cacheFolder()), JSON.stringify({ steps: {}, images }))
-  expect(await up('absent')).toMatchObject({ tag, outcome: 'ok' })
-  expect(locateRelease).not.toHaveBeenCalled()
-})
+test.each([released, fallback])(
+  'asks no server if an imported archive has the images, with Traefik as %s',
+  async tag => {
+    if (tag === fallback) await provideFallbackBase()
+    const images = [{ name: 'ingress', tag }, ...addOns.slice(1).map(({ image }) => imageContext(image, 'linux/amd64'))]
+    for (const image of images) write(join(cacheFolder(), `images/mirror/${image.name}-${image.tag}.json`))
+    write(importedFile(cacheFolder()), JSON.stringify({ steps: {}, images }))
+    expect(await up('absent')).toMatchObject({ tag, outcome: 'ok' })
+    expect(locateRelease).not.toHaveBeenCalled()
+  },
+)

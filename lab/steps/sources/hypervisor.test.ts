@@ -48,12 +48,15 @@ test.each([
   ['new', 'qemu', other, false],
   ['new', 'uml', timeout, false],
   ['built', 'qemu', timeout, false],
-] as const)('a lab that is %s on %s and fails with %j names local.hypervisor: %s', async (state, hypervisor, failure, isNamed) => {
-  if (state === 'unfinished') recordUnfinishedRun(stateFolder, { advice: 'up', command: 'up', isWhole: true })
-  const run = await start(hypervisor, state === 'new' ? 'absent' : 'running')
-  run.reportedFailures.push(failure)
-  expect(run.earlyExitReminders.some(describe => describe()?.text.includes('local.hypervisor'))).toBe(isNamed)
-})
+] as const)(
+  'a lab that is %s on %s and fails with %j names local.hypervisor: %s',
+  async (state, hypervisor, failure, isNamed) => {
+    if (state === 'unfinished') recordUnfinishedRun(stateFolder, { advice: 'up', command: 'up', isWhole: true })
+    const run = await start(hypervisor, state === 'new' ? 'absent' : 'running')
+    run.reportedFailures.push(failure)
+    expect(run.earlyExitReminders.some(describe => describe()?.text.includes('local.hypervisor'))).toBe(isNamed)
+  },
+)
 
 test.each([
   ['qemu', 6, 1],

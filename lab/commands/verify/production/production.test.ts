@@ -214,20 +214,24 @@ beforeAll(async () => {
   before = await stateOf(weak)
 }, 120_000)
 
-test.each(requirements.filter(({ fix }) => fix))('$id passes with the values that it prints', async requirement => {
-  const line = lineOf(requirement, before, weakInventory)
-  const { message, next = '' } = await line.look({} as Run).then(
-    () => expect.unreachable('it passes already'),
-    (error: CheckFailed) => error,
-  )
-  expect(next).toMatch(/^Set \w/)
-  // A terminal shows three lines of 84 characters.
-  expect(message.length).toBeLessThan(240)
-  const printed = next.replace(/^Set /, '')
-  const after = await stateOf(mergeValues([weak, parse(`{ ${printed} }`)]))
-  expect(unmet(after)).not.toContain(requirement.id)
-  expect(unmet(before)).toEqual(expect.arrayContaining(unmet(after)))
-}, 120_000)
+test.each(requirements.filter(({ fix }) => fix))(
+  '$id passes with the values that it prints',
+  async requirement => {
+    const line = lineOf(requirement, before, weakInventory)
+    const { message, next = '' } = await line.look({} as Run).then(
+      () => expect.unreachable('it passes already'),
+      (error: CheckFailed) => error,
+    )
+    expect(next).toMatch(/^Set \w/)
+    // A terminal shows three lines of 84 characters.
+    expect(message.length).toBeLessThan(240)
+    const printed = next.replace(/^Set /, '')
+    const after = await stateOf(mergeValues([weak, parse(`{ ${printed} }`)]))
+    expect(unmet(after)).not.toContain(requirement.id)
+    expect(unmet(before)).toEqual(expect.arrayContaining(unmet(after)))
+  },
+  120_000,
+)
 
 test('all values together meet every line but that of the volumes, and `up --check` plans them', async () => {
   const inventory = mergeValues([weak, ...reportOf(before).flatMap(({ fix }) => (fix ? [fix] : []))])
