@@ -26,6 +26,7 @@ export function performancePage(all: readonly Results[]): string {
     nativeSection(rows.filter(({ kind }) => kind === 'native')),
     userModeSection(rows.filter(({ kind }) => kind === 'user-mode')),
     uploadSection(rows.find(({ kind }) => kind === 'upload')),
+    folderSection(all),
     firstUpSection(all),
     downloadsSection(all),
     newLabSection(all),
@@ -224,6 +225,21 @@ A benchmark is a file \`bench/NAME.ts\`, whose first lines say how to run it. Si
 converged run is the start of processes on the hosts. After a changed flag, the API is back in 30 s; \`up\` then waits
 until the kubelet reports the new pod as Ready. Each such run starts with a restarted kubelet. Within two minutes of
 another outage, the back-off of its watches adds up to a minute.`
+}
+
+function folderSection(all: readonly Results[]): string | undefined {
+  const names = ['1000-first', '10000-first', '1000-converged', '10000-converged']
+  const found = names.flatMap(name => findCell(all, `folder-${name}`) ?? [])
+  if (!found[0]) return undefined
+  const { cell, results } = found[0]
+  const lines = found.map(({ cell: { title, samples } }) => [
+    title,
+    ...[samples.andamio, samples.rsync].map(runs => `${medianSeconds(runs).toFixed(1)} s`),
+  ])
+  return `## Large folders
+${table(['', 'andamio', '`rsync -a --delete`'], lines)}
+
+Files of 2 KiB, 100 in a directory, to one host of native speed. andamio hashes every file, and flushes those that it writes; rsync compares sizes and times. Medians of ${roundsOf(cell)} rounds: \`npx tsx bench/folder.ts\`, ${results.date}, on ${cell.processors ?? results.machine.processors}.`
 }
 
 function checkpointSection(all: readonly Results[]): string | undefined {

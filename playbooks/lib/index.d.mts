@@ -845,6 +845,8 @@ interface About extends OptionsFor {
   readonly readOnly?: boolean;
   /** A flag that lets a read-only playbook change the lab; the run then takes the lock. */
   readonly actsWith?: string;
+  /** Whether what a read-only playbook passes to another program may change the lab. It still takes no lock. */
+  readonly passesChange?: (rest: readonly string[]) => boolean;
   /** Whether a call with these arguments only reads, and so takes no lock. */
   readonly isReadOnlyWith?: (args: Readonly<Record<string, string | undefined>>) => boolean;
   /**
@@ -917,7 +919,7 @@ interface Phases {
   surveyLab(): readonly Step[];
   /** Performs these plays in order, with further control planes, external etcd and upgrades between them. */
   buildCluster(plays: ClusterPlays): Step;
-  /** Updates the kubeconfig and loaded images, removes old builds and hosts no longer in the inventory, and creates credentials. */
+  /** Updates the kubeconfig and loaded images, removes old builds and retired hosts, and creates credentials. */
   retireHosts(): readonly Step[];
   /** Applies the inventory's own roles, checks the control plane, and waits until the lab serves requests. */
   finish(): readonly Step[];
