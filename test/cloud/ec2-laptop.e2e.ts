@@ -10,13 +10,16 @@
  */
 
 import assert from 'node:assert'
-import { chmod, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { chmod, copyFile, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { afterAll, expect } from 'vitest'
+import { cacheFolder } from '../../engine/play/folders.ts'
 import { runForText } from '../../engine/process/testing/children.ts'
 import { foldersIn, type LabLayout, labLayout } from '../../engine/state/layout.ts'
+import { kubernetesPrograms } from '../../mirror/go-modules.ts'
+import { folderOf } from '../../mirror/step-key.ts'
 import { hostTag, readTags } from '../../providers/ec2/resource-info.ts'
 import { accountState } from '../support/ec2/account-state.ts'
 import { checkipName, startCheckip } from '../support/ec2/checkip.ts'
@@ -67,7 +70,7 @@ await writeFile(join(folder, 'ca.crt'), `${cloud.upstream.ca}\n${checkip.ca}`)
 const laptop = await Laptop.create({
   folder: join(folder, 'laptop'),
   platform: 'darwin/arm64',
-  programs: ['cat', 'mkdir'],
+  programs: ['cat', 'mkdir', 'readlink'],
   within: cloud.internet.asOperator,
   env: { ...environmentAt(cloud.proxy.url), NODE_EXTRA_CA_CERTS: join(folder, 'ca.crt') },
   etc: {
@@ -113,17 +116,24 @@ step('up builds the lab', async () => {
 })
 
 step('A1 to A17 of the demonstration work as they are typed', async () => {
-  const parts = readDemonstration()
+  const [prepare, ...parts] = readDemonstration()
+  assert(prepare)
+  // `kubectl cp` needs the real program, which the stand-in for upstream does not offer.
+  const kubectl = join(folder, 'laptop/bin/kubectl')
+  await copyFile(join(await folderOf(cacheFolder(), kubernetesPrograms), 'kubectl'), kubectl)
+  // On a Mac, forward runs in a second terminal.
+  const forward = laptop.start('forward', '--inventory', 'ec2')
+  assert(await forward.until(event => event.type === 'notice' && event.data?.forwards !== undefined), 'forward listens')
   const terminal = await openTerminal([laptop.enter])
   try {
-    for (const part of parts.slice(
-      0,
-      parts.findIndex(({ name }) => name === 'A18'),
-    ))
-      await typePart(terminal, part, 'andamio env --inventory ec2')
-    await terminal.type('andamio forward --stop')
+    for (const command of prepare.commands.filter(command => !command.includes('--background')))
+      say(await terminal.type(command.replace('npx andamio env', 'andamio env --inventory ec2')))
+    for (const part of parts.filter(({ name }) => Number.parseInt(name.slice(1), 10) <= 17))
+      await typePart(terminal, part)
+    await terminal.type('andamio exec cluster -- crictl --version')
   } finally {
-    await terminal.close()
+    forward.kill('SIGINT')
+    await Promise.all([forward.done, terminal.close(), rm(kubectl)])
   }
 })
 

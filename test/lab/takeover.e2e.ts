@@ -56,6 +56,7 @@ step('keep: up builds nothing, and keeps pods and files', async () => {
   const up = await lab.succeed('up')
   expect([listBuilds(up), await listPods(), await files.findLost()]).toEqual([[], pods, []])
   expect(changedIds(await lab.succeed('up'))).toEqual([])
+  expect.soft(await lab.on('cp', 'cat /var/lib/andamio/skipped-tools'), 'skipped tools').toBe('')
 })
 
 step('verify: the checks pass, and name the update that gives the pods a shell', async () => {

@@ -60,11 +60,10 @@ export function readDemonstration(): readonly Part[] {
   return parts
 }
 
-/** `env` replaces the page's `npx andamio env`, for another lab than the default one. */
-export async function typePart(terminal: Terminal, { name, commands }: Part, env = 'npx andamio env'): Promise<void> {
+export async function typePart(terminal: Terminal, { name, commands }: Part): Promise<void> {
   let shown = ''
   for (const command of commands) {
-    const output = await terminal.type(command.replace('npx andamio env', env))
+    const output = await terminal.type(command)
     say(`$ ${command}\n${output}`)
     shown += `${output}\n`
   }
