@@ -59,6 +59,7 @@ export async function printAddresses({ api, controlPlane }: Cluster, view: RoleV
       options: {},
       stateFolder: controlPlane.folder,
       lab: { apps: {}, groups: new Map([['workers', ['worker1']]]) },
+      found: new Map([['worker1', { is: 'running' }]]),
       counts: new Map([['cluster', { changed: 1 }]]),
       view: () => view,
       api: async () => present({ reader: api }),
