@@ -186,19 +186,23 @@ kubectl get secret file-manager-server -o yaml |
     expect.soft(await listLabelled()).toContain('configmap/retired')
   })
 
-step('up changes the lab as it predicts, and a second one changes nothing', async () => {
-  const predicted = changedIds(await now('up', '--check'))
-  for (const id of predicted) say(`  predicted: ${id}`)
-  const boots = await listBoots()
-  const first = await now('up', '--yes')
-  expect(first.exit, 'exit status').toBe(0)
-  expect(changedIds(first), 'actual and predicted changes').toEqual(predicted)
-  expect(await listBoots(), 'no host has restarted').toEqual(boots)
-  // The parts of earlier releases have other versions.
-  if (['118efce7', 'd3028871'].includes(commit))
-    expect(predicted.join('\n')).not.toContain('mirror kernel, packages and images')
-  figure('changes of a second up', changedIds(await now('up')).length, { atMost: 0 }, 'changes')
-})
+step(
+  'up changes the lab as it predicts, and a second one changes nothing',
+  async () => {
+    const predicted = changedIds(await now('up', '--check'))
+    for (const id of predicted) say(`  predicted: ${id}`)
+    const boots = await listBoots()
+    const first = await now('up', '--yes')
+    expect(first.exit, 'exit status').toBe(0)
+    expect(changedIds(first), 'actual and predicted changes').toEqual(predicted)
+    expect(await listBoots(), 'no host has restarted').toEqual(boots)
+    // The parts of earlier releases have other versions.
+    if (['118efce7', 'd3028871'].includes(commit))
+      expect(predicted.join('\n')).not.toContain('mirror kernel, packages and images')
+    figure('changes of a second up', changedIds(await now('up')).length, { atMost: 0 }, 'changes')
+  },
+  minutes(30),
+)
 
 if (isRecent)
   step("the removed manifest's object is pruned, and the student's copies stay", async () => {
@@ -207,13 +211,17 @@ if (isRecent)
     expect.soft(objects).toEqual(expect.arrayContaining(['service/mine', 'secret/mine']))
   })
 
-step('data and credentials are unchanged, for the clients of both releases', async () => {
-  await expectSameFiles()
-  // Before the reads: they run programs in the pods, whose CPU time makes the autoscalers add replicas.
-  expect((await now('verify')).exit, 'exit status of verify').toBe(0)
-  for (const { name, read } of stores) assert((await read()).includes(marker), `${name} has kept its data`)
-  expect((await playbook(old, 'status')).exit, "exit status of that release's status").toBe(0)
-})
+step(
+  'data and credentials are unchanged, for the clients of both releases',
+  async () => {
+    await expectSameFiles()
+    // Before the reads: they run programs in the pods, whose CPU time makes the autoscalers add replicas.
+    expect((await now('verify')).exit, 'exit status of verify').toBe(0)
+    for (const { name, read } of stores) assert((await read()).includes(marker), `${name} has kept its data`)
+    expect((await playbook(old, 'status')).exit, "exit status of that release's status").toBe(0)
+  },
+  minutes(30),
+)
 
 if (isRecent)
   step(

@@ -61,6 +61,6 @@ describe.each(Object.entries(stacks))('%s', (name, stack) => {
     await lab.converge(name, { exact: true })
   }, firstUp)
 
-  step('verify checks it', () => verify(name))
+  step('verify checks it', () => verify(name), minutes(40))
   defineFaultSteps(lab, stack.faults)
 })

@@ -17,11 +17,11 @@ export function readSection(number: number): readonly Example[] {
   return examples.map(([, command = '', shown = '']) => ({ command, shown }))
 }
 
-/** Without what differs between runs: ages, the time of a run, and the width of columns. */
+/** Without what differs between runs: ages, the time of a run or a change, and the width of columns. */
 const normalize = (text: string): readonly string[] =>
   text.split('\n').map(line =>
     line
-      .replace(/ \([\d.]+ (s|min).*\)$| \.\.\.$/, '')
+      .replace(/ \([\d.]+ (s|min).*\)$| {2}[\d.]+ s$| \.\.\.$/, '')
       .replace(/\b(\d+[hms])+\b/, 'AGE')
       .replace(/ +/g, ' ')
       .trim(),
