@@ -21,7 +21,7 @@ test('the index keeps the form in which backups have stored it', async () => {
 
 test.each([
   [{ backup: { objects: {} } }, /^with 1 object that the backup lacks \(ConfigMap default.thesis\)$/],
-  [{ backup: { objects: storedIndex } }, /^with 0 new or edited objects$/],
+  [{ backup: { objects: storedIndex } }, /^of which none was found$/],
   [{ backup: { objects: storedIndex }, isEmpty: true }, /1 object that the backup lacks/],
   [{ backup: {} }, /0 new or edited objects; possibly incomplete, because this backup/],
   [{ backup: { secondsBehind: { cp: 86_400 } } }, /1 new or edited object .*possibly incomplete/],

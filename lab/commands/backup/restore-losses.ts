@@ -80,7 +80,7 @@ interface Comparison {
 
 async function compareByIndex(reader: ClusterReader, index: ObjectIndex): Promise<Comparison> {
   const text = describeDifferences(await compareObjects(reader, index), 'object')
-  return { detail: `with ${text || '0 new or edited objects'}`, isNew: object => !(indexKeyOf(object) in index) }
+  return { detail: text ? `with ${text}` : 'of which none was found', isNew: object => !(indexKeyOf(object) in index) }
 }
 
 /** Misses what a revert or another restore has brought back with its old time. */
