@@ -129,7 +129,7 @@ describe('a rolling update behind HAProxy', () => {
   })
 
   step('says after Ctrl-C that a host is drained, and the next run finishes', async () => {
-    const interrupt = `${up('worse')} --limit h2 >log 2>&1 &
+    const interrupt = `${up('worse')} --limit h2 --verbose >log 2>&1 &
 until grep -q 'release to answer' log || ! kill -0 $!; do sleep 0.1; done; kill -INT $!; wait $!; status=$?; cat log; exit $status`
     await user.run(interrupt, 130, 'h2 did not finish, so lb may be left with command "maint h2"')
     expect(await drained()).toBe('h1\nh2')
