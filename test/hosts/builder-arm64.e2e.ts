@@ -28,7 +28,7 @@ const baseImages: MirrorStep = {
   needs: [registryProgram],
   debianPackages: ['mmdebstrap'],
   coldSeconds: 60,
-  inputs: async () => ['revision 1'],
+  inputs: async () => ['revision 2'],
   async build(work) {
     const root = join(work.scratch, 'root')
     await work.run('rm', ['-rf', root])
@@ -36,8 +36,11 @@ const baseImages: MirrorStep = {
       '--variant=extract',
       '--arch=arm64',
       '--include=base-files,bash,coreutils,dash,findutils,grep,libc-bin,nodejs',
+      '--include=debianutils,diffutils,gzip,hostname,mawk,mount,sed,tar',
     ]
     await bootstrapDebian({ release: 'trixie', options, into: root }, work)
+    // Extracting runs no maintainer scripts, which would make these links.
+    await work.run('sh', ['-ec', sh`cd ${root}/usr/bin; ln -sf which.debianutils which; ln -sf mawk awk`])
     await copyGo(work, root)
     await work.run('sh', [
       '-ec',
