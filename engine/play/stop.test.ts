@@ -45,6 +45,11 @@ it('detects a file in the place of the folder, or of a parent', async () => {
     })
 })
 
+it('advises moving a folder in the place of a state file, but never a parent of the state folder', () => {
+  expect(failureFor(refused('EISDIR', 'open', join(labsFolder(), 'lab', 'lock')))?.next).toContain('Move it away')
+  expect(failureFor(refused('EISDIR', 'open', folder))).toBeUndefined()
+})
+
 it('a full disk is reported with and without a path', () => {
   expect(failureFor(refused('ENOSPC', 'write'))).toMatchObject({
     code: 'disk-full',

@@ -93,7 +93,9 @@ export function toFileSystemError(error: unknown, uid = process.getuid?.()): And
   if (diskFullCodes.includes(code) && syscall !== 'watch') return diskFull(error.message, path)
   // Spawn and network errors use these codes for other problems.
   if (path === undefined || !isAbsolute(path) || syscall.startsWith('spawn')) return undefined
-  const own = ownFolders().find(folder => isWithin(path, folder.path) || isWithin(folder.path, path))
+  // A parent such as the home folder can be in the way, but not by being a folder.
+  const isInTheWay = (folder: OwnFolder): boolean => code !== 'EISDIR' && isWithin(folder.path, path)
+  const own = ownFolders().find(folder => isWithin(path, folder.path) || isInTheWay(folder))
   const why = anyPathHints[code] ?? (own && ownFolderHints[code])
   if (why === undefined) return undefined
   const remedies = [
