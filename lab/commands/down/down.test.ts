@@ -1,6 +1,5 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { PassThrough } from 'node:stream'
 import { expect, it } from 'vitest'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { noHosts } from '../../../engine/play/hosts.ts'
@@ -11,6 +10,7 @@ import { performSteps } from '../../../engine/play/testing/runs.ts'
 import { htmlReporter } from '../../../engine/report/html/html.ts'
 import { planReporter } from '../../../engine/report/plan.ts'
 import { prettyReporter } from '../../../engine/report/pretty.ts'
+import { Sink } from '../../../engine/report/samples/sink.ts'
 import { operator } from '../../../engine/resource/resource.ts'
 import { task } from '../../../engine/resource/task.ts'
 import { useStateHome } from '../../../engine/testing/scratch.ts'
@@ -32,7 +32,7 @@ const down = [confirmDown(), noHosts()]
 /** Runs steps with `--yes` on three control planes that are stopped. */
 async function run(steps: readonly Step[], lab: Partial<LabHosts> = {}, { check = false, gone = '' } = {}) {
   const removed: string[] = []
-  const stream = new PassThrough()
+  const stream = new Sink()
   const removal = (id: string) => task({ kind: 'host', id }, operator, parts, async () => removed.push(id))
   const { exit } = await performSteps(steps, {
     lab: { ...labOf(names, { 'control-plane': names }), ...lab },
@@ -49,7 +49,7 @@ async function run(steps: readonly Step[], lab: Partial<LabHosts> = {}, { check 
       destroy: () => ({ shared: [], hosts: new Map(names.map(name => [name, [removal(name)]])) }),
     }),
   })
-  return { exit, removed, output: String(stream.read()) }
+  return { exit, removed, output: stream.text }
 }
 
 it('lists every deletion, and the losses at the end, in the report and in the plan', async () => {
