@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useSharedFolder } from '../testing/scratch.ts'
-import { checksumScript, hashInputsScript } from './systemd-probe.ts'
+import { changeTimesScript, checksumScript, hashInputsScript } from './systemd-probe.ts'
 
 suiteNeeds('linux')
 
@@ -23,4 +23,12 @@ test('only regular files are hashed: reading a pipe would block', () => {
   expect(new Set(lines.map(line => line.slice(0, 64))).size).toBe(1)
   expect(shell(checksumScript([at('pipe')]))).toBe('')
   expect(shell(`${hashInputsScript([at('link'), at('pipe')])}\necho "<$sums>"`)).toBe(`<${lines[1]}>\n`)
+})
+
+test.each(Object.entries({ checksumScript, changeTimesScript }))('%s prints the same through xargs', (name, script) => {
+  const paths = Array.from({ length: 101 }, (_, index) => at(`${name} ${index}`))
+  for (const path of paths) writeFileSync(path, path)
+  const [whole, ...halves] = [paths, paths.slice(0, 50), paths.slice(50)].map(part => shell(script(part)))
+  expect(whole?.trim().split('\n')).toHaveLength(101)
+  expect(whole).toBe(halves.join(''))
 })

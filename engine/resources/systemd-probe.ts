@@ -242,13 +242,25 @@ function byPath(output: string, pattern: RegExp): ReadonlyMap<string, string> {
   return new Map(entries)
 }
 
+/** So many paths fit on a command line. Only longer lists go through xargs, which costs a probe two more processes. */
+const maxArguments = 100
+
 /** Prints `SECONDS PATH` for each path that exists. */
 export const changeTimesScript = (paths: readonly string[]): string =>
-  sh`printf '%s\0' ${paths} | xargs -0 stat -c '%Z %n' -- 2>/dev/null`
+  paths.length > maxArguments
+    ? sh`printf '%s\0' ${paths} | xargs -0 stat -c '%Z %n' -- 2>/dev/null`
+    : sh`stat -c '%Z %n' -- ${paths} 2>/dev/null`
 
 /** Prints checksums in the format of sha256sum, only of regular files: reading a pipe would block. */
-export const checksumScript = (paths: readonly string[]): string => sh`(
+export const checksumScript = (paths: readonly string[]): string =>
+  paths.length > maxArguments
+    ? sh`(
 for path in ${paths}; do if [ -f "$path" ]; then printf '%s\0' "$path"; fi; done | xargs -0r sha256sum -- 2>/dev/null
+)`
+    : sh`(
+set --
+for path in ${paths}; do if [ -f "$path" ]; then set -- "$@" "$path"; fi; done
+[ $# -eq 0 ] || sha256sum -- "$@" 2>/dev/null
 )`
 
 /** Runs before the unit starts, and hashes what it is about to read. The unit has not read any later change. */
