@@ -111,6 +111,19 @@ export class SshLink {
     this.#socket = socket
     client.on('error', error => this.#markLost(error.message))
     client.on('close', () => this.#markLost('the connection broke'))
+    client.once('hostkeys', () => this.#acknowledge())
+  }
+
+  /**
+   * sshd announces its host keys after a login, and Nagle's algorithm then holds its answer to the first command until
+   * our delayed ACK, 40 ms later. Any packet carries the ACK at once; this request has no effect and gets no reply.
+   */
+  #acknowledge(): void {
+    try {
+      this.#client.unforwardIn('127.0.0.1', 0)
+    } catch {
+      // The connection has ended, which its own event reports.
+    }
   }
 
   /** Returns the error that broke the connection, if any; otherwise a new `unreachable` error with this cause. */

@@ -170,3 +170,10 @@ test.each([
     failure: { code: 'unreachable', next: expect.stringContaining(next) },
   })
 })
+
+test('answers the announcement of the host keys, so that the first command awaits no delayed ACK', async () => {
+  const key = makeKey(folder, 'user')
+  const { sshd, logIn } = await startHost(key, ['LogLevel DEBUG1'])
+  await logIn({ identityFiles: [key.file] })
+  await vi.waitFor(() => expect(sshd.log).toContain('rtype cancel-tcpip-forward want_reply 0'))
+})
