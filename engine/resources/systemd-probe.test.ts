@@ -21,6 +21,8 @@ test('only regular files are hashed: reading a pipe would block', () => {
   const lines = shell(checksumScript(paths)).trim().split('\n')
   expect(lines.map(line => line.slice(66))).toEqual([at("a 'file'"), at('link')])
   expect(new Set(lines.map(line => line.slice(0, 64))).size).toBe(1)
+  const longList = [...paths, ...Array.from({ length: 100 }, () => at('gone'))]
+  expect(shell(checksumScript(longList))).toBe(`${lines.join('\n')}\n`)
   expect(shell(checksumScript([at('pipe')]))).toBe('')
   expect(shell(`${hashInputsScript([at('link'), at('pipe')])}\necho "<$sums>"`)).toBe(`<${lines[1]}>\n`)
 })
