@@ -30,7 +30,7 @@ it.each(['HostNmae', 'Usr', 'Prot', 'IdentityFiles', 'ProxyJmp', 'UserKnownHostF
 )
 
 it('accepts every keyword of ssh', () => {
-  const known = execFileSync('ssh', ['-G', '-F', '/dev/null', 'web'], { encoding: 'utf8' })
+  const known = execFileSync('ssh', ['-G', '-T', '-F', '/dev/null', 'web'], { encoding: 'utf8' })
   const keywords = known.split('\n').flatMap(line => line.match(/^\w+/) ?? [])
   expect(keywords.length).toBeGreaterThan(60)
   const others = ['GlobalKnownHostsFile', 'HostKeyAlgorithms', 'UserKnownHostsFile2', 'IdentityFile2', 'UseKeychain']

@@ -27,7 +27,7 @@ it('the workflow of the guide builds changed images once, and commits their name
     GIT_COMMITTER_EMAIL: 'a@b',
   }
   const bash = (script: string) =>
-    execFileSync('bash', ['-e', '-c', script], { cwd: `${folder}/work`, env, encoding: 'utf8' })
+    execFileSync('bash', ['-e', '-c', script], { cwd: `${folder}/work`, env, encoding: 'utf8', stdio: 'pipe' })
   for (const name of ['bin', 'work']) await mkdir(join(folder, name))
   // Knows the images that it has pushed.
   const docker = `#!/bin/sh

@@ -72,6 +72,7 @@ test('a blocked plan ends the test before its question', async () => {
 test('a stage that hangs is killed at its limit', async () => {
   const inventory = join(writeFolder(), 'never-written.yaml')
   execFileSync('mkfifo', [inventory])
+  vi.spyOn(process.stderr, 'write').mockReturnValue(true)
   const runner = new PlaybookRunner(inventory)
   onTestFinished(() => runner.close())
   const run = await runner.run({ name: 'diagnose', playbook: 'diagnose', flags: [], limitSeconds: 0.05 })
