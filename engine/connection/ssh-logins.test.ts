@@ -75,6 +75,25 @@ describe('an agent that asks for approval', () => {
   })
 })
 
+describe('an RSA key', () => {
+  test.each([
+    ['RFC4716', ''],
+    ['RFC4716', 'sesame'],
+    ['PEM', ''],
+    ['PEM', 'sesame'],
+  ])('that ssh-keygen -m %s wrote with the passphrase "%s" logs in', async (format, passphrase) => {
+    const key = makeKey(folder, 'user', { type: 'rsa' })
+    execFileSync('ssh-keygen', ['-qp', '-m', format, '-P', '', '-N', passphrase, '-f', key.file])
+    const keys = new KeyRing(async () => new Secret(passphrase))
+    expect(await (await startHost(key)).logIn({ identityFiles: [key.file] }, { keys })).toBe('root')
+  })
+
+  test('logs in through an agent', async () => {
+    const key = makeKey(folder, 'user', { type: 'rsa' })
+    expect(await (await startHost(key)).logIn(await agentWith(key.file))).toBe('root')
+  })
+})
+
 describe('a PKCS8 key', () => {
   test.each([
     ['rsa', ''],

@@ -1,18 +1,19 @@
-import { execFileSync, spawn } from 'node:child_process'
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { stopChild } from '../process/testing/children.ts'
 import { Secret } from '../shell/secret.ts'
 import { suiteNeeds } from '../testing/needs.ts'
-import { useSharedFolder } from '../testing/scratch.ts'
+import { useSharedFolder, writeFolder } from '../testing/scratch.ts'
 import type { SshEndpoint } from './connection.ts'
 import { knownHostLine } from './known-hosts.ts'
 import { connectSsh } from './ssh.ts'
 import { KeyRing } from './ssh-keys.ts'
 import { sshEndpoint } from './testing/endpoint.ts'
+import { startFaultyProxy } from './testing/faulty-proxy.ts'
 import { type KeyPair, makeKey } from './testing/keys.ts'
 import { type Sshd, startSshd } from './testing/sshd.ts'
 import { upload } from './upload.ts'
@@ -78,6 +79,29 @@ describe('a real sshd', () => {
       createHash('sha256').update(content).digest('hex'),
     )
     await connection.close()
+  })
+
+  test.each([200_000, 5_000_000])('an upload of %i bytes that is cut half way leaves only the old file', async size => {
+    const wire = await startFaultyProxy(sshd.port)
+    const target = writeFolder({ file: 'old' })
+    const path = join(target, 'file')
+    const connection = await connectSsh('real', endpoint({ port: wire.port }))
+    wire.cutAfter(size / 2)
+    const run = upload(connection, { path, content: randomBytes(size), mode: '0600', owner: 'root:root' })
+    await expect(run).rejects.toMatchObject({ exit: 69, failure: { code: 'unreachable' } })
+    await connection.close()
+    await wire.close()
+    // The command line of the receiving shell has the path.
+    await vi.waitUntil(() => spawnSync('pgrep', ['-f', target]).status === 1, { timeout: 30_000, interval: 20 })
+    expect([readdirSync(target), readFileSync(path, 'utf8')]).toEqual([['file'], 'old'])
+  })
+
+  test('is refused after its key has changed, even if new keys are accepted', async () => {
+    const rebuilt = await startSshd(folder, { host: [makeKey(folder, 'rebuilt')], user })
+    onTestFinished(() => rebuilt.close())
+    const run = connectSsh('real', endpoint({ port: rebuilt.port }), { acceptNewHostKeys: true })
+    await expect(run).rejects.toMatchObject({ failure: { code: 'host-key-changed' } })
+    expect(readFileSync(knownHostsFile, 'utf8')).toBe(knownHostLine('real', hostKey.publicKey))
   })
 
   test('is reached through two jump hosts', async () => {

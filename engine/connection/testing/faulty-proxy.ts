@@ -36,7 +36,7 @@ export async function startFaultyProxy(target: number, port = 0): Promise<Faulty
     const relay = (from: Socket, to: Socket): void => {
       from.on('data', data => {
         if (silent && from === client) droppedPackets++
-        if (silent) return
+        if (silent || to.writableEnded) return
         to.write(data.subarray(0, Math.max(0, bytesLeft)))
         bytesLeft -= data.length
         if (bytesLeft > 0) return
