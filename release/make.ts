@@ -7,7 +7,7 @@ import { Command, Option } from 'commander'
 import { installRelease } from '../test/support/release.ts'
 import { project } from '../test/support/run-playbook.ts'
 import { writeFixtures } from './fixtures.ts'
-import { checkReadiness, fixturesFolder } from './readiness.ts'
+import { checkReadiness, fixturesFolder, releasesPage } from './readiness.ts'
 
 const command = new Command('npm run release --')
   .description('Write the package, the mirror archive and their checksums to dist/, and the compatibility fixtures.')
@@ -27,9 +27,7 @@ async function makeRelease(commit: string, version?: string): Promise<void> {
     if (version) writeArtifacts(checkout, version)
     // Last, because a commit with fixtures counts as released.
     cpSync(fixtures, join(project, fixturesFolder, commit), { recursive: true })
-    console.log(
-      `Commit ${fixturesFolder}/${commit}, and name it in the release's row of docs/reference/compatibility.md.`,
-    )
+    console.log(`Commit ${fixturesFolder}/${commit}, and name it in the release's row of ${releasesPage}.`)
   } finally {
     rmSync(scratch, { recursive: true })
   }

@@ -3,7 +3,7 @@ import { beforeEach, expect, test } from 'vitest'
 import { type Files, writeFiles } from '../engine/testing/files.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
-import { checkReadiness, fixturesFolder } from './readiness.ts'
+import { checkReadiness, fixturesFolder, releasesPage } from './readiness.ts'
 
 suiteNeeds('git')
 const cwd = useEmptyFolder()
@@ -19,6 +19,7 @@ function commit(files: Files): string {
 const versioned = (version: string) => ({
   'package.json': JSON.stringify({ version }),
   'CHANGELOG.md': `## ${version}`,
+  [releasesPage]: `| release |\n| ${version} |`,
 })
 const result = (differing = {}) => ({
   'docs/test-results.jsonl': JSON.stringify({ call: 'lab root', commit: tested, isSuccess: true, ...differing }),
@@ -43,6 +44,7 @@ test('refuses a test outside the release set whose last whole run failed', () =>
     { call: 'stacks', isSuccess: false },
     { call: 'stacks -t a' },
     { call: 'site -t b', isSuccess: false },
+    { call: 'demonstration dist/1.1.0', isSuccess: false },
   ]
   commit({ 'docs/test-results.jsonl': runs.flatMap(run => Object.values(result(run))).join('\n') })
   expect(checkReadiness(cwd).blockers).toEqual(['stacks has failed. Run: npm run e2e -- stacks'])
@@ -51,6 +53,8 @@ test('refuses a test outside the release set whose last whole run failed', () =>
 test.each<[string, () => unknown]>([
   ['?? new.ts', () => writeFiles(cwd, { 'new.ts': '' })],
   ['a section "## 1.1.0"', () => commit({ 'CHANGELOG.md': '## Unreleased\n## 1.0.0' })],
+  ['Not released yet', () => commit({ 'CHANGELOG.md': '## 1.1.0\nNot released yet. To do' })],
+  ['Add a row for 1.1.0', () => commit({ [releasesPage]: '| release |\n| 1.0.0 |' })],
   ['1.0.0 is released already', () => commit(versioned('1.0.0'))],
   ['has failed', () => commit(result({ isSuccess: false }))],
   ['has no result', () => commit(result({ call: 'lab root -t one' }))],

@@ -13,7 +13,14 @@ export interface Readiness {
 }
 
 export const fixturesFolder = 'playbooks/fixtures/releases'
+export const releasesPage = 'docs/reference/compatibility.md'
 const productPaths = ['docs', 'test', 'bench', 'release', '.ci', '*.md', '*.test.ts'].map(path => `:!${path}`)
+
+/**
+ * Cases that have passed one by one do not make up for a whole run that failed. A trial of a release's files can only be
+ * repeated after they have been made again.
+ */
+const isBinding = (call: string): boolean => !call.includes(' -t ') && !call.startsWith('demonstration ')
 
 export function checkReadiness(checkout: string): Readiness {
   const read = (path: string): string => readFileSync(join(checkout, path), 'utf8')
@@ -29,11 +36,12 @@ export function checkReadiness(checkout: string): Readiness {
   if (changes) blockers.push(`Commit or remove these changes:\n${changes}`)
   if (/^## (.*)/m.exec(read('CHANGELOG.md'))?.[1] !== version)
     blockers.push(`CHANGELOG.md must begin with a section "## ${version}", the version of package.json.`)
+  if (/^Not released yet/m.test(read('CHANGELOG.md'))) blockers.push('Remove "Not released yet." from CHANGELOG.md.')
+  if (!read(releasesPage).includes(`\n| ${version} |`)) blockers.push(`Add a row for ${version} to ${releasesPage}.`)
   if (releases.some(release => JSON.parse(git('show', `${release}:package.json`)).version === version))
     blockers.push(`${version} is released already. Raise it: npm version minor --no-git-tag-version`)
   const releaseSet = read('release/tests.txt').trim().split(/[\n,]/)
-  // Cases that have passed one by one do not make up for a whole run that failed.
-  const failed = results.filter(({ call, isSuccess }) => !isSuccess && !call.includes(' -t ')).map(({ call }) => call)
+  const failed = results.filter(({ call, isSuccess }) => !isSuccess && isBinding(call)).map(({ call }) => call)
   for (const call of new Set([...releaseSet, ...failed])) {
     const run = results.find(one => one.call === call)
     const block = (reason: string) => blockers.push(`${call} ${reason}. Run: npm run e2e -- ${call}`)
