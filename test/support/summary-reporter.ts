@@ -36,7 +36,10 @@ export default class SummaryReporter extends MinimalReporter {
     if (this.#missing.size > 0) {
       const missing = [...this.#missing].sort().join(', ')
       this.log(`Skipped: tests in ${incomplete.length} of ${args[0].length} files, which need ${missing}.`)
-      this.log("  To install their programs and run them, as root on Debian: bash -c 'source .ci/install && npm test'")
+      this.log(
+        '  To run them, use a spare Debian machine with Go and micromamba: this installs an SSH server and more.',
+      )
+      this.log("  As root: bash -c 'source .ci/install && npm test'")
     }
     this.log('Not run: the end-to-end tests, which boot hosts.\n  To list them: npm run e2e')
   }
