@@ -9,7 +9,7 @@ import { buildMinimalRoot, registryProgram } from '../../../mirror/image-program
 import { type Layer, packLayer } from '../../../mirror/images/image.ts'
 import { pushImage, withRegistry } from '../../../mirror/images/temporary-registry.ts'
 import type { MirrorStep, StepWork } from '../../../mirror/step.ts'
-import { suite } from './suite.ts'
+import { readImageNames, suite } from './suite.ts'
 
 /** Replaces registry.k8s.io/e2e-test-images. The suite takes pause and etcd from the lab's mirror. */
 export const imageRegistry = 'conformance.test'
@@ -109,7 +109,7 @@ const testImages: Readonly<Record<string, TestImage>> = {
   // Tests expect the error messages of BusyBox from `/bin/sh`, and that `sh -c env` prints variables such as `data-1`.
   // Debian's BusyBox drops those, and bash keeps them.
   'busybox:1.37.0-1': { layers: [...base, { 'usr/local/bin/sh': { link: '/bin/bash' } }], command: ['sh'] },
-  'agnhost:2.63.0': agnhost('agnhost 2.63.0', 'pause'),
+  'agnhost:2.66.1': agnhost('agnhost 2.66.1', 'pause'),
   'agnhost:2.55': agnhost('agnhost 2.55', 'pause'),
   'kitten:1.8': webServer('kitten'),
   'nautilus:1.8': webServer('nautilus'),
@@ -132,6 +132,7 @@ export const images: MirrorStep = {
   inputs: async () => ['revision 1', JSON.stringify(testImages)],
   build: work =>
     withRegistry(work, join(work.outputOf(registryProgram), 'docker-registry'), work.out, async client => {
+      await assertCurrentTags(work.outputOf(suite))
       const packed = new Map<Content, Layer>()
       for (const [name, { layers: contents, entrypoint = [], ...rest }] of Object.entries(testImages)) {
         work.progress(`packing ${name}`)
@@ -145,6 +146,14 @@ export const images: MirrorStep = {
         await pushImage(client, { ...rest, reference: `${imageRepository}/${name}`, entrypoint, layers: [] }, layers)
       }
     }),
+}
+
+/** Even a patch release of Kubernetes can change a tag. Each test with that image would then wait for its timeout. */
+async function assertCurrentTags(suiteFolder: string): Promise<void> {
+  const wanted = await readImageNames(suiteFolder)
+  const outdated = Object.keys(testImages).filter(name => !wanted.includes(name))
+  if (outdated.length > 0)
+    throw new Error(`The suite does not pull ${outdated.join(', ')}. Take the tag from ${suiteFolder}/manifest.go.`)
 }
 
 /** Returns a folder with the content of a layer. */

@@ -1,5 +1,5 @@
 import { cp, readFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { parse } from 'yaml'
 import { goEnvironment } from '../../../kube/images/go-program.ts'
 import { versions } from '../../../kube/versions.ts'
@@ -24,7 +24,10 @@ const imageFiles = [
   ...['kitten', 'nautilus'].flatMap(name => [`${name}/html/${name}.jpg`, `${name}/html/data.json`]),
 ]
 
-/** Creates `e2e.test`, the programs above, `files/`, and upstream's list of tests, `conformance.yaml`. */
+/** Upstream's lists of tests and of images. */
+const lists = ['test/conformance/testdata/conformance.yaml', 'test/utils/image/manifest.go']
+
+/** Creates `e2e.test`, the programs above, `files/`, and the lists. */
 export const suite: MirrorStep = {
   name: 'conformance-suite',
   summary: `The conformance suite of Kubernetes ${version} from its Go module`,
@@ -35,7 +38,7 @@ export const suite: MirrorStep = {
   inputs: async () => [
     'revision 1',
     ...(await Promise.all(['go.mod', 'go.sum'].map(file => readFile(join(moduleFolder, file), 'utf8')))),
-    JSON.stringify([flags, linkerFlags, programs, imageFiles]),
+    JSON.stringify([flags, linkerFlags, programs, imageFiles, lists]),
   ],
   async build({ out, run, progress }) {
     const env = { ...goEnvironment, GOTOOLCHAIN: 'local' }
@@ -51,7 +54,7 @@ export const suite: MirrorStep = {
       await go('build', ...flags, '-ldflags=-s -w', '-o', join(out, name), path)
     }
     for (const file of imageFiles) await cp(join(module.Dir, 'test/images', file), join(out, 'files', file))
-    await cp(join(module.Dir, 'test/conformance/testdata/conformance.yaml'), join(out, 'conformance.yaml'))
+    for (const list of lists) await cp(join(module.Dir, list), join(out, basename(list)))
   },
 }
 
@@ -59,4 +62,10 @@ export const suite: MirrorStep = {
 export async function readTestNames(suiteFolder: string): Promise<readonly string[]> {
   const tests: readonly { codename: string }[] = parse(await readFile(join(suiteFolder, 'conformance.yaml'), 'utf8'))
   return tests.map(({ codename }) => codename)
+}
+
+/** The images that the suite pulls from its own repository, as `name:tag`. */
+export async function readImageNames(suiteFolder: string): Promise<readonly string[]> {
+  const manifest = await readFile(join(suiteFolder, 'manifest.go'), 'utf8')
+  return [...manifest.matchAll(/PromoterE2eRegistry, "(.+?)", "(.+?)"/g)].map(([, name, tag]) => `${name}:${tag}`)
 }
