@@ -49,7 +49,7 @@ export function useDebianLaptop() {
       [],
       sh`mkdir -p ${root}; mmdebstrap --quiet --variant=important --include=${packages} trixie ${root} ${site}
 cp -r --parents /usr/local/share/ca-certificates ${root}
-git clone --quiet --no-hardlinks ${project} ${join(root, checkout)}`,
+git clone --quiet --no-local ${project} ${join(root, checkout)}`,
     )
     await boot()
     // apt checks signatures as on Ubuntu 26.04.
