@@ -4,7 +4,7 @@ import { expect, test, vi } from 'vitest'
 import { readOptions } from '../../../engine/play/read-options.mjs'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import { partialRun } from '../../../engine/play/testing/partial-run.ts'
-import { present } from '../../../engine/resource/resource.ts'
+import { absent, present, unknown } from '../../../engine/resource/resource.ts'
 import { useSharedFolder, writeFolder } from '../../../engine/testing/scratch.ts'
 import { kubectl, relocateFiles } from './kubectl.ts'
 
@@ -54,5 +54,17 @@ test.each([
   await expect(kubectl(['delete', 'cm', 'notes']).perform(run)).rejects.toMatchObject({
     exit: 64,
     failure: { code: 'kubectl-needed', next: expect.stringContaining('--reset') },
+  })
+})
+
+test.each([
+  ['stopped', unknown('cp is stopped'), / is stopped$/],
+  ['absent', absent, / has no cluster$/],
+] as const)('kubectl tells a lab whose hosts are %s', async (is, answer, message) => {
+  const reach = () => ({ hostsOf: () => ['cp'], readOn: async () => answer })
+  const run = partialRun({ lab: labOf(['cp']), found: new Map([['cp', { is }]]), reach })
+  await expect(kubectl(['get', 'pods']).perform(run)).rejects.toMatchObject({
+    exit: 69,
+    failure: { code: 'no-cluster', message: expect.stringMatching(message) },
   })
 })

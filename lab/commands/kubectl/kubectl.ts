@@ -1,12 +1,13 @@
 import { randomUUID } from 'node:crypto'
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { AndamioError, usageError } from '../../../engine/errors.ts'
+import { AndamioError, exitCode, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { SocketAddress } from '../../../engine/play/ports.ts'
 import type { Run } from '../../../engine/play/run.ts'
 import { defineStep, type Step } from '../../../engine/play/step.ts'
 import { RunStopped } from '../../../engine/play/stop.ts'
+import { labelLab } from '../../../engine/report/text.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { type AdminAccess, adminConfPath, fetchAdminConf, serverName } from '../../../kube/api/cluster.ts'
 import { noCluster } from '../../../kube/kubeconfig.ts'
@@ -18,6 +19,11 @@ import { adviseOnCluster } from '../../steps/cluster/manual-cluster.ts'
 import { type Call, callKubectl, ignoresSettings, ownArguments, warnOfIgnoredKubeconfig } from './call.ts'
 import { rememberConnection } from './shortcut.ts'
 
+const isStopped = ({ lab, found }: Run): boolean => lab.hosts.every(({ name }) => found.get(name)?.is === 'stopped')
+
+const labStopped = (lab: string, next: string): AndamioError =>
+  new AndamioError({ code: 'no-cluster', message: `The ${labelLab(lab)} is stopped`, next }, exitCode.unreachable)
+
 /** Runs kubectl on the lab's cluster and exits with its status. The control plane's kubectl is the last resort. */
 export function kubectl(args: readonly string[]): Step {
   return defineStep({
@@ -26,6 +32,7 @@ export function kubectl(args: readonly string[]): Step {
       const found = await fetchAdminConf(run.reach())
       if (found.is !== 'present') {
         const next = withOtherLabs(run, adviseOnCluster(run, 'Start it'))
+        if (isStopped(run)) throw labStopped(run.lab.name, next)
         throw noCluster(run.lab.name, next, found.is === 'unknown' ? found.why : undefined)
       }
       const { host } = found.state
