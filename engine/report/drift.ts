@@ -3,7 +3,7 @@ import { exitCode } from '../errors.ts'
 import { describeChanges } from './changes.ts'
 import type { Event, Failure, Reporter, ResourceEnd } from './events.ts'
 import { failureText, type Output } from './failures.ts'
-import { clip, counted, duration, sanitize, truncateList } from './text.ts'
+import { clip, counted, duration, labelLab, sanitize, truncateList } from './text.ts'
 
 export interface DriftOptions {
   readonly stream: Output
@@ -54,7 +54,7 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
   return {
     on(raw: Event): void {
       const event = sanitize(raw)
-      if (event.type === 'run.start') title = `drift  lab ${event.lab} - ${event.inventory}`
+      if (event.type === 'run.start') title = `drift  ${labelLab(event.lab)} - ${event.inventory}`
       if (event.type === 'notice' && event.data?.heldBy) lockNotices.push(event.text)
       if (event.type === 'host.unreachable') failures.push({ place: event.host, ...event.failure })
       if (event.type === 'resource.end') {
