@@ -7,9 +7,9 @@ import { dts } from 'rolldown-plugin-dts'
 const declarations = resolve('node_modules/.cache/andamio/types')
 
 const entry = `
-export type { Options } from './engine/play/options.ts'
-export type { Role, RoleView } from './engine/play/role.ts'
-export type { Step } from './engine/play/step.ts'
+export type { Options } from './engine/play/arguments/options.ts'
+export type { Role, RoleView } from './engine/play/roles/role.ts'
+export type { Step } from './engine/play/plays/step.ts'
 export type { Late } from './engine/resource/late.ts'
 export type { Resource, ResourceList } from './engine/resource/resource.ts'
 export type { About } from './lab/program/about.ts'
@@ -21,7 +21,7 @@ export type { Steps } from './lab/program/steps.ts'
 
 /** Types with which only andamio itself works: the file names them without their parts, so that these may change. */
 const internal = {
-  'engine/play/run.d.ts': ['Run'],
+  'engine/play/run/run.d.ts': ['Run'],
   'engine/resource/host.d.ts': ['HostWriter'],
   'engine/resource/probe.d.ts': ['HostProbe', 'ApiProbe', 'JointProbe', 'ApiSession', 'Reach'],
   'kube/api/reader.d.ts': ['ClusterReader'],

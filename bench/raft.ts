@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { cacheFolder } from '../engine/play/folders.ts'
+import { cacheFolder } from '../engine/state/folders.ts'
 import { buildStep } from '../mirror/build-step.ts'
 import { etcdPrograms } from '../mirror/go-modules.ts'
 

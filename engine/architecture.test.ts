@@ -28,6 +28,8 @@ const orders: Readonly<Record<string, string>> = {
   kube: 'api nodes registry images manifest systems kubeadm control-plane backup upgrade checks faults',
   lab: 'identity state apps inventory daemons steps commands program',
 }
+/** The order inside `engine/play`. Its tests run whole playbooks, and may import any part. */
+const playOrder = 'arguments locks context.ts ending roles consent secrets run plays steps playbook.ts'.split(' ')
 /** Files that every layer may import. */
 const base = [
   'engine/errors.ts',
@@ -89,6 +91,7 @@ function wrong(from: string, to: string): string | undefined {
       (isTest({ path: from }) && (folder !== 'engine' || otherFolder === 'scripts'))
     return isAllowed ? undefined : `${folder} may not import ${otherFolder}`
   }
+  if ([from, to].every(path => path.startsWith('engine/play/'))) return wrongInPlay(from, to)
   const layers = orders[folder]?.split(' ')
   if (!layers || layer === otherLayer || base.includes(to)) return undefined
   if (from === 'engine/architecture.test.ts') return undefined // it belongs to no layer
@@ -101,6 +104,16 @@ function wrong(from: string, to: string): string | undefined {
   if (own < 0) return `${folder}/${layer} is not in the list of layers`
   if (other < 0) return `${folder}/${otherLayer} may not be imported`
   return other < own ? undefined : `${layer} is a lower layer than ${otherLayer}`
+}
+
+function wrongInPlay(from: string, to: string): string | undefined {
+  if (isTest({ path: from })) return undefined
+  const [part = '', otherPart = ''] = [from, to].map(path => path.split('/')[2])
+  const unlisted = [part, otherPart].find(name => !playOrder.includes(name))
+  if (unlisted) return `engine/play/${unlisted} is not in the list of layers`
+  return playOrder.indexOf(otherPart) <= playOrder.indexOf(part)
+    ? undefined
+    : `${part} is a lower layer than ${otherPart}`
 }
 
 describe('the source tree', () => {
@@ -119,14 +132,22 @@ describe('the source tree', () => {
     expect(wrong('engine/shell/quote.ts', 'engine/connection/connection.ts')).toBe(
       'shell is a lower layer than connection',
     )
-    expect(wrong('engine/play/play.ts', 'engine/resource/late.ts')).toBeUndefined()
+    expect(wrong('engine/play/plays/play.ts', 'engine/resource/late.ts')).toBeUndefined()
+    expect(wrong('engine/play/consent/loss-gate.ts', 'engine/play/run/run.ts')).toBe(
+      'consent is a lower layer than run',
+    )
+    expect(wrong('engine/play/new.ts', 'engine/play/context.ts')).toBe(
+      'engine/play/new.ts is not in the list of layers',
+    )
     expect(wrong('kube/api/writer.ts', 'kube/nodes/target.ts')).toBe('api is a lower layer than nodes')
     expect(wrong('lab/steps/apps/apps.ts', 'lab/commands/logs/logs.ts')).toBe('steps is a lower layer than commands')
     expect(wrong('lab/steps/apps/apps.ts', 'playbooks/lib/index.mjs')).toBe('lab may not import playbooks')
     expect(wrong('kube/versions.ts', 'roles/base/role.ts')).toBe('kube may not import roles')
     expect(wrong('roles/base/role.ts', 'systems/raft/system.ts')).toBe('roles may not import systems')
-    expect(wrong('engine/play/run.test.ts', 'providers/ec2/lab.ts')).toBe('engine may not import providers')
-    expect(wrong('engine/report/pretty.ts', 'engine/play/play.ts')).toBe('reporters import events and nothing else')
+    expect(wrong('engine/play/run/run.test.ts', 'providers/ec2/lab.ts')).toBe('engine may not import providers')
+    expect(wrong('engine/report/pretty.ts', 'engine/play/plays/play.ts')).toBe(
+      'reporters import events and nothing else',
+    )
     expect(wrong('engine/resource/late.ts', 'engine/report/pretty.ts')).toBe('engine/report may not be imported')
     expect(importsOf('a/b.ts', "import type { X } from '../c.ts'\n// from './no.ts'\nawait import('./d.ts')")).toEqual([
       'c.ts',

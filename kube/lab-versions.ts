@@ -1,7 +1,7 @@
 // The versions and images that one lab runs, which may be earlier than those of versions.ts.
 import * as z from 'zod'
-import { defineFact } from '../engine/play/fact.ts'
-import type { RoleView } from '../engine/play/role.ts'
+import { defineFact } from '../engine/play/roles/fact.ts'
+import type { RoleView } from '../engine/play/roles/role.ts'
 import { versions } from './versions.ts'
 
 const version = z.string().regex(/^\d+(\.\d+)+$/)

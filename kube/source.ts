@@ -1,6 +1,6 @@
 import { AndamioError } from '../engine/errors.ts'
-import { addressesFact, defineFact, type Fact, osFact } from '../engine/play/fact.ts'
-import type { RoleView } from '../engine/play/role.ts'
+import { addressesFact, defineFact, type Fact, osFact } from '../engine/play/roles/fact.ts'
+import type { RoleView } from '../engine/play/roles/role.ts'
 import type { HostFacts } from '../engine/resource/host.ts'
 import { type Eventual, Late } from '../engine/resource/late.ts'
 import type { AptPackage } from '../engine/resources/apt-packages.ts'

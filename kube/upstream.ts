@@ -1,7 +1,7 @@
 import type { HttpOptions } from '../engine/connection/http-get.ts'
 import { explainRequestError } from '../engine/connection/proxy.ts'
 import { AndamioError } from '../engine/errors.ts'
-import { defineFact } from '../engine/play/fact.ts'
+import { defineFact } from '../engine/play/roles/fact.ts'
 import type { Failure, Json } from '../engine/report/events.ts'
 import type { HostFacts } from '../engine/resource/host.ts'
 import type { Answer } from '../engine/resource/resource.ts'

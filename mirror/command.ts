@@ -1,7 +1,7 @@
 import { createWriteStream } from 'node:fs'
 import { finished } from 'node:stream/promises'
 import { AndamioError } from '../engine/errors.ts'
-import { toFileSystemError } from '../engine/play/stop.ts'
+import { toFileSystemError } from '../engine/play/ending/stop.ts'
 import { runProgram, withSbin } from '../engine/process/run.ts'
 
 export interface CommandOptions {

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
-import { exitMeanings, sharedFlags } from '../engine/play/option-list.mjs'
+import { exitMeanings, sharedFlags } from '../engine/play/arguments/option-list.mjs'
 
 const cwd = fileURLToPath(new URL('..', import.meta.url))
 const readHelp = (...args: string[]): string =>

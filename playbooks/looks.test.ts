@@ -1,7 +1,7 @@
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, it } from 'vitest'
-import { lockLab } from '../engine/play/lab-lock.ts'
+import { lockLab } from '../engine/play/locks/lab-lock.ts'
 import type { RunEnd } from '../engine/report/events.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
 import { eventsOf } from '../lab/testing/events-of.ts'

@@ -2,9 +2,9 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { Command } from 'commander'
 import { expect, test, vi } from 'vitest'
-import { optionsOf, parsedOrThrow } from '../engine/play/options.ts'
-import { readArguments } from '../engine/play/read-arguments.mjs'
-import { readOptions } from '../engine/play/read-options.mjs'
+import { optionsOf, parsedOrThrow } from '../engine/play/arguments/options.ts'
+import { readArguments } from '../engine/play/arguments/read-arguments.mjs'
+import { readOptions } from '../engine/play/arguments/read-options.mjs'
 import { commandsByName } from '../lab/program/commands.mjs'
 import { importDefinition } from '../lab/testing/in-process.ts'
 

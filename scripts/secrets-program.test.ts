@@ -3,7 +3,7 @@ import { existsSync, lstatSync, readdirSync, readFileSync, statSync, symlinkSync
 import { dirname, join } from 'node:path'
 import { Encrypter, generateIdentity, identityToRecipient } from 'age-encryption'
 import { beforeEach, expect, test, vi } from 'vitest'
-import { ageKeyFile, ageSecrets, decryptFile, readIdentities } from '../engine/play/age-secrets.ts'
+import { ageKeyFile, ageSecrets, decryptFile, readIdentities } from '../engine/play/secrets/age-secrets.ts'
 import { writeProgram } from '../engine/testing/files.ts'
 import { needs } from '../engine/testing/needs.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'

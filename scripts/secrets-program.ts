@@ -18,7 +18,7 @@ import {
   readEncrypted,
   readIdentities,
   secretsFormatHint,
-} from '../engine/play/age-secrets.ts'
+} from '../engine/play/secrets/age-secrets.ts'
 import { counted } from '../engine/report/text.ts'
 import { quote } from '../engine/shell/quote.ts'
 import { createKey } from '../kube/backup/key.ts'

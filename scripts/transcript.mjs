@@ -2,7 +2,7 @@
 // Builds, verifies and removes a lab, and writes the terminal output to docs/reference/transcript.md.
 //   npx zx scripts/transcript.mjs        needs root, and takes as long as building a lab
 import '../engine/process/node-version.mjs'
-import { argumentsAfter } from '../engine/play/read-arguments.mjs'
+import { argumentsAfter } from '../engine/play/arguments/read-arguments.mjs'
 
 if (!Reflect.get(process.features, 'typescript')) (await import('tsx/esm/api')).register()
 const { transcriptProgram } = await import('./transcript-program.ts')

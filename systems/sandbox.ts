@@ -1,4 +1,4 @@
-import type { Run } from '../engine/play/run.ts'
+import type { Run } from '../engine/play/run/run.ts'
 import type { Json } from '../engine/report/events.ts'
 import type { KindRef, ObjectRef, Pod } from '../kube/api/objects.ts'
 import type { ClusterWriter, ConditionResult } from '../kube/api/writer.ts'

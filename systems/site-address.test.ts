@@ -3,7 +3,7 @@ import { connect } from 'node:net'
 import { expect, test } from 'vitest'
 import { listen } from '../engine/connection/testing/http.ts'
 import { createCaCertificate, createServerCertificate } from '../engine/pki/x509.ts'
-import type { Run } from '../engine/play/run.ts'
+import type { Run } from '../engine/play/run/run.ts'
 import { ingressVars } from '../roles/load-balancer/ingress-vars.ts'
 import { requestSite } from './site-address.ts'
 

@@ -8,9 +8,9 @@ import { absent, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useStateHome } from '../testing/scratch.ts'
-import { parallel, play } from './play.ts'
-import { defineRole } from './role.ts'
-import type { Step } from './step.ts'
+import { parallel, play } from './plays/play.ts'
+import type { Step } from './plays/step.ts'
+import { defineRole } from './roles/role.ts'
 import { performSteps } from './testing/runs.ts'
 
 suiteNeeds('root')

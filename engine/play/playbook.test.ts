@@ -6,10 +6,10 @@ import { absent, type Resource } from '../resource/resource.ts'
 import { Secret } from '../shell/secret.ts'
 import { needs } from '../testing/needs.ts'
 import { useStateHome } from '../testing/scratch.ts'
-import { play } from './play.ts'
 import { redactEvent } from './playbook.ts'
-import { defineRole } from './role.ts'
-import type { Step } from './step.ts'
+import { play } from './plays/play.ts'
+import type { Step } from './plays/step.ts'
+import { defineRole } from './roles/role.ts'
 import { performSteps } from './testing/runs.ts'
 
 useStateHome()

@@ -17,7 +17,7 @@ type Tty = NodeJS.WritableStream & { readonly rows?: number }
 const REPAINT_MS = 40
 const TICK_MS = 1000
 
-/** Reports whether a prompt is open: engine/play/prompt.ts. */
+/** Reports whether a prompt is open: engine/play/consent/prompt.ts. */
 const prompting = channel('andamio:prompt')
 
 const ERASE_BELOW = '\u001b[J'

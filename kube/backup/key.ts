@@ -1,9 +1,9 @@
 import { mkdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { usageError } from '../../engine/errors.ts'
-import { configsFolder } from '../../engine/play/folders.ts'
-import { secretFile } from '../../engine/play/operator-secrets.ts'
+import { secretFile } from '../../engine/play/secrets/operator-secrets.ts'
 import { Secret } from '../../engine/shell/secret.ts'
+import { configsFolder } from '../../engine/state/folders.ts'
 
 /** An age identity. */
 export interface BackupKey {

@@ -1,6 +1,6 @@
 // After a restore, webhooks exist before the nodes on which their servers run, and would refuse what kubeadm writes.
 
-import { defineFact } from '../../engine/play/fact.ts'
+import { defineFact } from '../../engine/play/roles/fact.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
 import { type KubeObject, refOf, showRef } from '../api/objects.ts'

@@ -1,5 +1,5 @@
-import { CheckFailed, expect } from '../../engine/play/checks.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { CheckFailed, expect } from '../../engine/play/steps/checks.ts'
 import { notYet, type Polling, pollUntil } from '../../engine/process/poll.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
 import { cluster } from '../api/cluster.ts'

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
 import { openWithTimeout } from '../../engine/connection/failures.ts'
 import { AndamioError } from '../../engine/errors.ts'
-import { loopback, type Ports } from '../../engine/play/ports.ts'
+import { loopback, type Ports } from '../../engine/play/run/ports.ts'
 
 /** Asks a name server of the lab for a name's IPv4 addresses. SSH carries no UDP, so a tunnelled query uses TCP. */
 export async function resolveAt(ports: Ports, server: string, name: string, port = 53): Promise<readonly string[]> {

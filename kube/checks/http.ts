@@ -6,7 +6,7 @@ import { pipeline } from 'node:stream/promises'
 import { connect as connectTls } from 'node:tls'
 import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
 import { waitForResponse } from '../../engine/connection/http-response.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
 import { NoResponse, until, type WaitingRun } from './cluster-reader.ts'
 
 /** How to reach the host of a URL. */

@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises'
-import { expect } from '../../engine/play/checks.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { expect } from '../../engine/play/steps/checks.ts'
 import { until } from './cluster-reader.ts'
 import { type ConnectOptions, describeRequestError, readBodyPrefix, sendRequest } from './http.ts'
 

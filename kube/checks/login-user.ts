@@ -1,5 +1,5 @@
 import { commandFor } from '../../engine/inventory/command-for.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
 import { asUser } from '../../engine/shell/as-user.ts'
 
 /** Debian's default, which lacks the folders named sbin. */

@@ -1,5 +1,5 @@
-import { expect } from '../../engine/play/checks.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { expect } from '../../engine/play/steps/checks.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { builtInKinds } from '../api/kinds.ts'
 import {

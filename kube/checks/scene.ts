@@ -1,5 +1,5 @@
-import { type Check, CheckFailed, expect } from '../../engine/play/checks.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { type Check, CheckFailed, expect } from '../../engine/play/steps/checks.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { adminConfPath, pickControlPlane } from '../api/cluster.ts'
 import { NoResponse } from './cluster-reader.ts'

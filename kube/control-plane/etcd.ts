@@ -1,4 +1,4 @@
-import type { RoleView } from '../../engine/play/role.ts'
+import type { RoleView } from '../../engine/play/roles/role.ts'
 import type { HostShell } from '../../engine/resource/host-shell.ts'
 import type { Reach } from '../../engine/resource/probe.ts'
 import { type Answer, present, unknown } from '../../engine/resource/resource.ts'

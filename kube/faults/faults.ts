@@ -1,6 +1,6 @@
 // Faults as data: each says what it changes and what was there before, so that another run can undo it.
 import { isDeepStrictEqual } from 'node:util'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
 import type { Change, Json } from '../../engine/report/events.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../api/cluster.ts'

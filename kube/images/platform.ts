@@ -1,4 +1,4 @@
-import { defineFact } from '../../engine/play/fact.ts'
+import { defineFact } from '../../engine/play/roles/fact.ts'
 
 /** The platform that images are built for, such as `linux/amd64`. */
 export const platformFact = defineFact<string>('platform')

@@ -1,4 +1,4 @@
-import type { RoleView } from '../../engine/play/role.ts'
+import type { RoleView } from '../../engine/play/roles/role.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { neverApplied } from '../../engine/resources/assertion.ts'

@@ -1,8 +1,8 @@
 // The range of a cluster's Service addresses. It is chosen when the cluster is initialized, and cannot change.
 import { isIPv4 } from 'node:net'
 import { usageError } from '../../engine/errors.ts'
-import { defineFact } from '../../engine/play/fact.ts'
-import type { RoleView } from '../../engine/play/role.ts'
+import { defineFact } from '../../engine/play/roles/fact.ts'
+import type { RoleView } from '../../engine/play/roles/role.ts'
 import { addressIn, type Cidr, overlaps } from '../../engine/state/subnet.ts'
 import { controlPlaneGroup } from '../api/cluster.ts'
 

@@ -9,7 +9,7 @@ import {
   type ServerCertificate,
   writePrivateFile,
 } from '../../engine/pki/authority.ts'
-import { defineFact } from '../../engine/play/fact.ts'
+import { defineFact } from '../../engine/play/roles/fact.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 
 /**

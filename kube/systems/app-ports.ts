@@ -1,5 +1,5 @@
 /** The NodePorts that apps ask for. A system cannot find them with `systemsOf`, which would call its own `use`. */
-import type { RoleView } from '../../engine/play/role.ts'
+import type { RoleView } from '../../engine/play/roles/role.ts'
 import { type AnySystem, systemsFact } from './system.ts'
 
 export type AppSystem = AnySystem & { readonly nodePorts?: readonly number[] }

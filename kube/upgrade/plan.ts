@@ -1,5 +1,5 @@
-import { defineFact } from '../../engine/play/fact.ts'
-import type { RoleView } from '../../engine/play/role.ts'
+import { defineFact } from '../../engine/play/roles/fact.ts'
+import type { RoleView } from '../../engine/play/roles/role.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import type { Answer } from '../../engine/resource/resource.ts'
 import { compareVersions } from '../../engine/resources/dpkg-probe.ts'

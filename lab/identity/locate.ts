@@ -1,11 +1,11 @@
 // Identifies the lab of a run, and updates that lab's record.
 import { commandFor, flagsOf, type LabSelection, setCommandFlags } from '../../engine/inventory/command-for.ts'
-import { stateFolder } from '../../engine/play/folders.ts'
-import { hosts } from '../../engine/play/hosts.ts'
+import type { Build } from '../../engine/play/ending/unfinished-run.ts'
 import type { LocateContext, LocatedLab } from '../../engine/play/playbook.ts'
-import type { Step } from '../../engine/play/step.ts'
-import type { Build } from '../../engine/play/unfinished-run.ts'
+import type { Step } from '../../engine/play/plays/step.ts'
+import { hosts } from '../../engine/play/steps/hosts.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
+import { stateFolder } from '../../engine/state/folders.ts'
 import { KubectlSettings } from '../../kube/kubectl-settings.ts'
 import { claimFolder, confirmLab, type Identity, identifyLab, recordInventory, wrongLabWarnings } from './identity.ts'
 

@@ -2,8 +2,8 @@
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'
-import { labsFolder, stateFolder } from '../../engine/play/folders.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { labsFolder, stateFolder } from '../../engine/state/folders.ts'
 import { foldersIn, identityFileName, labLayout } from '../../engine/state/layout.ts'
 
 const recordShape = z.object({

@@ -4,9 +4,9 @@ import { cpSync, existsSync, linkSync, mkdirSync, readFileSync, renameSync, rmSy
 import { basename, dirname, join, relative } from 'node:path'
 import { parseDocument } from 'yaml'
 import { defaultInventory } from '../../engine/inventory/command-for.ts'
-import { configFolder, stateFolder } from '../../engine/play/folders.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { configFolder, stateFolder } from '../../engine/state/folders.ts'
 import { foldersIn, type HostLayout, labLayout, listContents } from '../../engine/state/layout.ts'
 import { overlaps, readRecord } from '../../engine/state/subnet.ts'
 import {

@@ -1,6 +1,6 @@
 import { commandFor } from '../../engine/inventory/command-for.ts'
-import { sharedTarget } from '../../engine/play/hosts.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { sharedTarget } from '../../engine/play/steps/hosts.ts'
 import { cluster, pickControlPlane } from '../../kube/api/cluster.ts'
 import type { Service } from '../../kube/api/objects.ts'
 import { loadBalancerHostOf } from '../../roles/load-balancer/role.ts'

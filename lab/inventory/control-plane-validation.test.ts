@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import { type AnyRole, inventoryView } from '../../engine/play/role.ts'
+import { type AnyRole, inventoryView } from '../../engine/play/roles/role.ts'
 import { labOf } from '../../engine/play/testing/lab.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { ReportInventoryProblem } from '../../engine/inventory/parse.ts'
-import { inventoryVarsOf, inventoryView } from '../../engine/play/role.ts'
+import { inventoryVarsOf, inventoryView } from '../../engine/play/roles/role.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { externalEtcdHostsOf } from '../../kube/control-plane/etcd.ts'
 import { encryptionFlag } from '../../kube/kubeadm/config.ts'

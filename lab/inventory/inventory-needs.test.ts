@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { loadInventory } from '../../engine/inventory/load.ts'
 import { parseInventory } from '../../engine/inventory/parse.ts'
 import { catchProblems, describeProblem } from '../../engine/inventory/testing/problems.ts'
-import { play } from '../../engine/play/play.ts'
+import { play } from '../../engine/play/plays/play.ts'
 import { inventoryValidator } from './lab-validation.ts'
 import * as roles from './roles.ts'
 

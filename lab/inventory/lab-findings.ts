@@ -1,9 +1,9 @@
 /** Reports lint errors and warnings at the points of a run where the user can act on them. */
 import { AndamioError, isError, usageError } from '../../engine/errors.ts'
-import { promptYesNo } from '../../engine/play/confirm.ts'
-import type { Run } from '../../engine/play/run.ts'
-import { hasHosts } from '../../engine/play/run-parts.ts'
-import { defineStep, type Step } from '../../engine/play/step.ts'
+import { hasHosts } from '../../engine/play/context.ts'
+import { defineStep, type Step } from '../../engine/play/plays/step.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { promptYesNo } from '../../engine/play/steps/confirm.ts'
 import type { Failure, UnsentNotice } from '../../engine/report/events.ts'
 import { counted } from '../../engine/report/text.ts'
 import { cluster } from '../../kube/api/cluster.ts'

@@ -1,6 +1,6 @@
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { ReportInventoryProblem } from '../../engine/inventory/parse.ts'
-import { inventoryVarsOf, inventoryView } from '../../engine/play/role.ts'
+import { inventoryVarsOf, inventoryView } from '../../engine/play/roles/role.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { etcdGroup, hasExternalEtcd } from '../../kube/control-plane/etcd.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'

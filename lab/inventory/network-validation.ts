@@ -2,7 +2,7 @@
 import { isIPv4 } from 'node:net'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { ReportInventoryProblem } from '../../engine/inventory/parse.ts'
-import { inventoryVarsOf, inventoryView } from '../../engine/play/role.ts'
+import { inventoryVarsOf, inventoryView } from '../../engine/play/roles/role.ts'
 import { addressIn, type Cidr, overlaps } from '../../engine/state/subnet.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { podSubnet } from '../../kube/nodes/pod-network.ts'

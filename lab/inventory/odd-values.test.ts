@@ -3,7 +3,7 @@ import { stringify } from 'yaml'
 import { parseInventory } from '../../engine/inventory/parse.ts'
 import { type ProviderName, providerFields, providerNames } from '../../engine/inventory/provider-fields.ts'
 import { catchProblems } from '../../engine/inventory/testing/problems.ts'
-import { play } from '../../engine/play/play.ts'
+import { play } from '../../engine/play/plays/play.ts'
 import { inventoryValidator } from './lab-validation.ts'
 import * as roles from './roles.ts'
 

@@ -3,8 +3,8 @@
 import { machine } from 'node:os'
 import { unlessAborted } from '../../engine/connection/failures.ts'
 import { usageError } from '../../engine/errors.ts'
-import { sharedTarget } from '../../engine/play/hosts.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { sharedTarget } from '../../engine/play/steps/hosts.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { platformFact, platformFor } from '../../kube/images/platform.ts'
 

@@ -1,5 +1,5 @@
 import { labKey } from '../../engine/inventory/lab.ts'
-import { defineRole } from '../../engine/play/role.ts'
+import { defineRole } from '../../engine/play/roles/role.ts'
 import { clientAccess, clientFileAbsent } from '../../roles/clients/role.ts'
 import system from '../../systems/file-manager/system.ts'
 import { credentials, variantOf } from '../../systems/file-manager/variants.ts'

@@ -7,7 +7,7 @@ import {
   secretsIn,
   type VarsOptions,
 } from '../../engine/inventory/variables.ts'
-import { ageSecrets } from '../../engine/play/age-secrets.ts'
+import { ageSecrets } from '../../engine/play/secrets/age-secrets.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { resolveInventoryPath } from '../../providers/static/static.ts'
 

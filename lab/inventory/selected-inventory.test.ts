@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { optionsOf } from '../../engine/play/options.ts'
+import { optionsOf } from '../../engine/play/arguments/options.ts'
 import { typeAnswers } from '../../engine/play/testing/terminal.ts'
 import { Sink } from '../../engine/report/samples/sink.ts'
 import { writeFiles } from '../../engine/testing/files.ts'

@@ -1,5 +1,5 @@
-import type { Options, OptionsFor } from '../../engine/play/options.ts'
-import type { RunTraits } from '../../engine/play/run-parts.ts'
+import type { Options, OptionsFor } from '../../engine/play/arguments/options.ts'
+import type { RunTraits } from '../../engine/play/context.ts'
 
 /** Description of a playbook and of what it may do. */
 export interface About extends OptionsFor {

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { defineStep } from '../../engine/play/step.ts'
+import { defineStep } from '../../engine/play/plays/step.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { setsClocksFact } from '../../roles/base/clock.ts'
 import { runInProcess } from '../testing/in-process.ts'

@@ -3,7 +3,7 @@
 // flags stay in each command's file. Plain JavaScript, because `--help` reads it before TypeScript is loaded.
 
 /** @import { ExitCode } from '../../engine/errors.ts' */
-/** @import { Options } from '../../engine/play/options.ts' */
+/** @import { Options } from '../../engine/play/arguments/options.ts' */
 /** @import { Traits } from './about.ts' */
 
 /**

@@ -7,7 +7,7 @@ import {
   suggest,
   summarize,
   warnAtEnd,
-} from '../../engine/play/closing.ts'
+} from '../../engine/play/ending/closing.ts'
 import type { Emit, HostLoss } from '../../engine/report/events.ts'
 import { prettyReporter } from '../../engine/report/pretty.ts'
 import { RunBuilder } from '../../engine/report/samples/run-builder.ts'

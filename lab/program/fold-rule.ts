@@ -1,8 +1,9 @@
 // Detail goes where a decision is: nothing can surprise on a host or a cluster that the run itself creates.
-import type { FoldRule } from '../../engine/play/folds.ts'
-import { sharedTarget } from '../../engine/play/hosts.ts'
-import type { Run } from '../../engine/play/run.ts'
-import { hasHosts } from '../../engine/play/run-parts.ts'
+
+import { hasHosts } from '../../engine/play/context.ts'
+import type { FoldRule } from '../../engine/play/roles/folds.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { sharedTarget } from '../../engine/play/steps/hosts.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { cluster } from '../../kube/api/cluster.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'

@@ -1,8 +1,8 @@
 // Steps that several shipped playbooks share; not public API. Steps that only one command uses are loaded by its entry
 // in commands.mjs.
 
-export { askToSpend, offerSetup } from '../../engine/play/confirm.ts'
-export { noHosts, stopHosts } from '../../engine/play/hosts.ts'
+export { askToSpend, offerSetup } from '../../engine/play/steps/confirm.ts'
+export { noHosts, stopHosts } from '../../engine/play/steps/hosts.ts'
 export { prepareRegistry, removeOldBuilds } from '../commands/up/old-builds.ts'
 export { pauseForward } from '../daemons/background-forward.ts'
 export { credentials, noClients } from '../steps/access/credentials.ts'

@@ -1,7 +1,7 @@
 // Exports that releases up to 0.4.0 gave to every playbook. They stay callable; this list does not grow.
 
-export { askToSpend, confirmName } from '../../engine/play/confirm.ts'
-export { noHosts, stopHosts } from '../../engine/play/hosts.ts'
+export { askToSpend, confirmName } from '../../engine/play/steps/confirm.ts'
+export { noHosts, stopHosts } from '../../engine/play/steps/hosts.ts'
 export { backup } from '../commands/backup/backup.ts'
 export { restore } from '../commands/backup/restore.ts'
 export { cost, estimate, expired } from '../commands/cost/bill.ts'

@@ -1,5 +1,5 @@
-import { defineRole } from '../../engine/play/role.ts'
-import { defineStep } from '../../engine/play/step.ts'
+import { defineStep } from '../../engine/play/plays/step.ts'
+import { defineRole } from '../../engine/play/roles/role.ts'
 import type { OwnRoles } from '../inventory/own-roles.ts'
 import { type Phases, upPhases } from './phases.ts'
 

@@ -1,9 +1,9 @@
 // The steps between the plays of playbooks/up.mjs: checks, upgrades, scaling, and what overlaps for speed.
 
-import { askToSpend, offerSetup } from '../../engine/play/confirm.ts'
-import { hosts } from '../../engine/play/hosts.ts'
-import { inOrder, parallel, play } from '../../engine/play/play.ts'
-import type { Step } from '../../engine/play/step.ts'
+import { inOrder, parallel, play } from '../../engine/play/plays/play.ts'
+import type { Step } from '../../engine/play/plays/step.ts'
+import { askToSpend, offerSetup } from '../../engine/play/steps/confirm.ts'
+import { hosts } from '../../engine/play/steps/hosts.ts'
 import { nfsServerNarrowed } from '../../roles/nfs-server/role.ts'
 import type { RestoreSteps } from '../commands/backup/restore.ts'
 import { prepareRegistry, removeOldBuilds } from '../commands/up/old-builds.ts'

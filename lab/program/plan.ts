@@ -5,13 +5,13 @@ import { dirname, resolve } from 'node:path'
 import * as z from 'zod'
 import { AndamioError, type ExitCode, exitCode, usageError } from '../../engine/errors.ts'
 import { commandFor, flagsOf, type LabSelection } from '../../engine/inventory/command-for.ts'
-import { labsFolder } from '../../engine/play/folders.ts'
-import type { Options } from '../../engine/play/options.ts'
+import type { Options } from '../../engine/play/arguments/options.ts'
 import type { Json, Reporter } from '../../engine/report/events.ts'
 import { type Plan, PlanCollector, type PlannedChange, planFormat } from '../../engine/report/plan.ts'
 import { counted, truncateList } from '../../engine/report/text.ts'
 import { isCondition, type Ref } from '../../engine/resource/resource.ts'
 import { keyOfDigest } from '../../engine/shell/secret.ts'
+import { labsFolder } from '../../engine/state/folders.ts'
 
 const name = { host: z.string(), role: z.string(), kind: z.string(), id: z.string() }
 const asked = z.strictObject({

@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { promptUser } from '../../engine/play/prompt.ts'
+import { promptUser } from '../../engine/play/consent/prompt.ts'
 import { typeAnswers } from '../../engine/play/testing/terminal.ts'
 import { createTerminal } from '../../engine/report/terminal.ts'
 

@@ -1,5 +1,5 @@
-import type { Options } from '../../engine/play/options.ts'
-import type { Step } from '../../engine/play/step.ts'
+import type { Options } from '../../engine/play/arguments/options.ts'
+import type { Step } from '../../engine/play/plays/step.ts'
 import type * as Vocabulary from './vocabulary.ts'
 
 /**

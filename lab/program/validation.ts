@@ -1,9 +1,9 @@
 // Refuses mistakes in a playbook and its flags before any host is contacted.
 import { usageError } from '../../engine/errors.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import type { Options } from '../../engine/play/options.ts'
-import { callerLocation } from '../../engine/play/playbook-error.ts'
-import type { Step } from '../../engine/play/step.ts'
+import type { Options } from '../../engine/play/arguments/options.ts'
+import { callerLocation } from '../../engine/play/ending/playbook-error.ts'
+import type { Step } from '../../engine/play/plays/step.ts'
 import { didYouMean } from '../../engine/suggest.ts'
 
 /** Wraps a playbook's steps or roles so that an unknown name throws, suggesting the closest one. */

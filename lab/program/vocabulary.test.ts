@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { play } from '../../engine/play/play.ts'
+import { play } from '../../engine/play/plays/play.ts'
 import { selectRoles } from './validation.ts'
 import { onlyRoles, refuseUnknownGroups, refuseUnknownTakeOver, strictWords } from './vocabulary.ts'
 

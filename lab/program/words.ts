@@ -1,6 +1,6 @@
 // Types for the shipped playbooks, which may not use the exports of legacy.ts.
-import type { Options } from '../../engine/play/options.ts'
-import type { Step } from '../../engine/play/step.ts'
+import type { Options } from '../../engine/play/arguments/options.ts'
+import type { Step } from '../../engine/play/plays/step.ts'
 import type { About } from './about.ts'
 import type { commands } from './commands.mjs'
 import type * as Legacy from './legacy.ts'

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { writePrivateFile } from '../../engine/pki/authority.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
 import { type Fault, type HostFault, isFault } from '../../kube/faults/faults.ts'
 
 export interface DrillRecord {

@@ -1,8 +1,8 @@
 // What `down` and a revert destroy in the state folder, besides the hosts' disks.
 import { lstatSync } from 'node:fs'
 import { join } from 'node:path'
-import { sharedTarget } from '../../engine/play/hosts.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { sharedTarget } from '../../engine/play/steps/hosts.ts'
 import type { HostLoss } from '../../engine/report/events.ts'
 import { foldersIn } from '../../engine/state/layout.ts'
 import { systemsFact } from '../../kube/systems/system.ts'

@@ -1,7 +1,7 @@
 // A marker file in the lab's folder exists from a restore's first change until its cluster runs. In between, `up` would
 // create an empty cluster, or start pods on half-restored volumes.
 import { join } from 'node:path'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
 
 /** Contains the command that repeats the restore. */
 export const restoreMarker = (run: Pick<Run, 'stateFolder'>): string => join(run.stateFolder, 'unfinished-restore')

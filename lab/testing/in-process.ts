@@ -1,6 +1,6 @@
 import { expect, vi } from 'vitest'
 import type { ExitCode } from '../../engine/errors.ts'
-import { readOptions } from '../../engine/play/read-options.mjs'
+import { readOptions } from '../../engine/play/arguments/read-options.mjs'
 import { Sink } from '../../engine/report/samples/sink.ts'
 import type { About } from '../program/about.ts'
 import { commandsByName } from '../program/commands.mjs'

@@ -1,8 +1,8 @@
 // Downloads the parts of the mirror that have a release. A part that fails here is compiled instead.
 import { withTimeout } from '../../engine/connection/failures.ts'
 import { AndamioError } from '../../engine/errors.ts'
-import { promptUser } from '../../engine/play/prompt.ts'
-import { toFileSystemError } from '../../engine/play/stop.ts'
+import { promptUser } from '../../engine/play/consent/prompt.ts'
+import { toFileSystemError } from '../../engine/play/ending/stop.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { counted, megabytes } from '../../engine/report/text.ts'
 import { type BuildOptions, buildStep } from '../build-step.ts'

@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { listBuiltinInventories } from '../../engine/play/option-list.mjs'
+import { listBuiltinInventories } from '../../engine/play/arguments/option-list.mjs'
 import { commandsByName } from '../../lab/program/commands.mjs'
 
 /**

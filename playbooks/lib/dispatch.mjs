@@ -5,7 +5,7 @@ import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Command } from 'commander'
 import { isOnPath, launcher } from '../../engine/inventory/called-as.mjs'
-import { quietly, readArguments } from '../../engine/play/read-arguments.mjs'
+import { quietly, readArguments } from '../../engine/play/arguments/read-arguments.mjs'
 import { watchOutput } from '../../engine/process/output.mjs'
 import { commandsByName } from '../../lab/program/commands.mjs'
 

@@ -5,7 +5,7 @@ import * as z from "zod";
 import * as http from "node:http";
 import { StdioOptions } from "node:child_process";
 
-// engine/play/option-list.d.mts
+// engine/play/arguments/option-list.d.mts
 type Flag = {
   readonly flags: string;
   readonly help: string;
@@ -926,11 +926,44 @@ interface Phases {
 }
 /** A restore needs prepared nodes for its data, and the survey must see that data. So both come earlier than in `up`. */
 declare function restorePhases(ownRoles: OwnRoles, restore: RestoreSteps, prepare: Step): Phases;
+interface PlayOptions {
+  /** A group or host of the inventory, or an API such as the cluster's. */
+  readonly on: string | ApiTarget<unknown, unknown>;
+  readonly roles: readonly AnyRole[];
+  /** Plays the hosts in batches, such as `2`, `'25%'` or `[1, '50%']`, and starts no further one after a failure. */
+  readonly serial?: Serial;
+}
+/**
+ * Plays roles on hosts. Without `serial`, hosts run in parallel and do not wait for each other; the play ends when all
+ * have finished. For an API, `--limit` applies to the host that serves the API.
+ */
+declare function play(title: string, options: PlayOptions): Step;
+type StepOrList = Step | readonly Step[];
+/** Runs plays in parallel; a list is one branch. A host that is in several of them plays them one after the other. */
+declare function parallel(...steps: readonly StepOrList[]): Step;
+/** Runs plays one after the other, as one of the steps of `parallel`. Also stops if another branch has failed. */
+declare const inOrder: (...steps: readonly StepOrList[]) => Step;
+/**
+ * Prepends a step that prefetches the state for all these plays, so that a run without changes does not wait for one
+ * play after the other. The titles of the plays must differ.
+ */
+declare const readingAhead: (...steps: readonly StepOrList[]) => readonly Step[];
 /**
  * Decrypts a file of `name: value` lines, and returns a function that gives a secret by its name. The key is
  * `$ANDAMIO_AGE_KEY`, or else in `$ANDAMIO_AGE_KEY_FILE` or `~/.config/andamio/age.key`. Throws `secret-unreadable`.
  */
 declare function ageSecrets(path: URL | string): Promise<(name: string) => Secret>;
+/**
+ * Reads a secret from a file on this machine, without the line break at its end:
+ * `secretFile('~/.config/site/password')`. Throws `secret-unreadable` if the file is missing, empty, or readable for
+ * others.
+ */
+declare function secretFile(path: string): Secret;
+/**
+ * Asks for a secret on the terminal, without echo: `await askSecret('Password of the database')`. Throws `cannot-ask`
+ * without a terminal.
+ */
+declare function askSecret(what: string): Promise<Secret>;
 /** Has the inventory's provider create the hosts that are missing and start those that are stopped. */
 declare function hosts$1(): Step;
 /** Shuts the hosts down and keeps their disks. Hosts of the group `last` are stopped after all others. */
@@ -983,39 +1016,6 @@ interface LocalOptions {
 }
 type Work = ($: Shell) => unknown;
 declare function local(title: string, options: LocalOptions, work: Work): Step;
-/**
- * Reads a secret from a file on this machine, without the line break at its end:
- * `secretFile('~/.config/site/password')`. Throws `secret-unreadable` if the file is missing, empty, or readable for
- * others.
- */
-declare function secretFile(path: string): Secret;
-/**
- * Asks for a secret on the terminal, without echo: `await askSecret('Password of the database')`. Throws `cannot-ask`
- * without a terminal.
- */
-declare function askSecret(what: string): Promise<Secret>;
-interface PlayOptions {
-  /** A group or host of the inventory, or an API such as the cluster's. */
-  readonly on: string | ApiTarget<unknown, unknown>;
-  readonly roles: readonly AnyRole[];
-  /** Plays the hosts in batches, such as `2`, `'25%'` or `[1, '50%']`, and starts no further one after a failure. */
-  readonly serial?: Serial;
-}
-/**
- * Plays roles on hosts. Without `serial`, hosts run in parallel and do not wait for each other; the play ends when all
- * have finished. For an API, `--limit` applies to the host that serves the API.
- */
-declare function play(title: string, options: PlayOptions): Step;
-type StepOrList = Step | readonly Step[];
-/** Runs plays in parallel; a list is one branch. A host that is in several of them plays them one after the other. */
-declare function parallel(...steps: readonly StepOrList[]): Step;
-/** Runs plays one after the other, as one of the steps of `parallel`. Also stops if another branch has failed. */
-declare const inOrder: (...steps: readonly StepOrList[]) => Step;
-/**
- * Prepends a step that prefetches the state for all these plays, so that a run without changes does not wait for one
- * play after the other. The titles of the plays must differ.
- */
-declare const readingAhead: (...steps: readonly StepOrList[]) => readonly Step[];
 /** Trusted shell text that is inserted unquoted. */
 declare class Raw {
   readonly text: string;

@@ -3,7 +3,7 @@
 // is printed before.
 import '../../engine/process/node-version.mjs'
 import { programIn } from '../../engine/inventory/called-as.mjs'
-import { readOptions } from '../../engine/play/read-options.mjs'
+import { readOptions } from '../../engine/play/arguments/read-options.mjs'
 import { watchOutput } from '../../engine/process/output.mjs'
 import { resolveDocPaths } from '../../engine/report/manuals.mjs'
 import { describeCommand } from '../../lab/program/commands.mjs'

@@ -4,7 +4,7 @@ import type { SshEndpoint } from '../../engine/connection/connection.ts'
 import { SshConfig } from '../../engine/connection/ssh-config.ts'
 import { endpointOf } from '../../engine/connection/ssh-config-endpoint.ts'
 import { AndamioError } from '../../engine/errors.ts'
-import { loopback } from '../../engine/play/ports.ts'
+import { loopback } from '../../engine/play/run/ports.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import {

@@ -1,7 +1,7 @@
 import { access, readFile } from 'node:fs/promises'
 import { sendsSshBanner, waitForSsh } from '../../engine/connection/ssh-banner.ts'
 import { AndamioError } from '../../engine/errors.ts'
-import { loopback } from '../../engine/play/ports.ts'
+import { loopback } from '../../engine/play/run/ports.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { DebianRelease } from '../../engine/provider/apt-sources.ts'
 import type { Found } from '../../engine/provider/provider.ts'

@@ -1,4 +1,4 @@
-import { defineRole } from '../../engine/play/role.ts'
+import { defineRole } from '../../engine/play/roles/role.ts'
 import type { Late } from '../../engine/resource/late.ts'
 import { apiAddressOf } from '../../kube/api/cluster.ts'
 import { type AddonSettings, kubeadmAddon } from '../../kube/kubeadm/addons.ts'

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { basename } from 'node:path'
-import type { RoleView } from '../../engine/play/role.ts'
+import type { RoleView } from '../../engine/play/roles/role.ts'
 import type { HostWriter } from '../../engine/resource/host.ts'
 import { aptGet, repairDpkg } from '../../engine/resources/apt-get.ts'
 import { type AptPackagesOptions, aptPackages } from '../../engine/resources/apt-packages.ts'

@@ -1,4 +1,4 @@
-import { defineRole } from '../../engine/play/role.ts'
+import { defineRole } from '../../engine/play/roles/role.ts'
 import { directory } from '../../engine/resources/directory.ts'
 import { directoryAbsent } from '../../engine/resources/directory-absent.ts'
 import { file } from '../../engine/resources/file.ts'

@@ -1,4 +1,4 @@
-import { defineFact } from '../../engine/play/fact.ts'
+import { defineFact } from '../../engine/play/roles/fact.ts'
 import type { HostProbe } from '../../engine/resource/probe.ts'
 import {
   type Absent,

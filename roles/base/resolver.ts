@@ -1,5 +1,5 @@
 // When a laptop changes networks, the hosts can no longer reach the previous network's name server.
-import { defineFact } from '../../engine/play/fact.ts'
+import { defineFact } from '../../engine/play/roles/fact.ts'
 import { seedDate } from '../../engine/provider/apt-sources.ts'
 import type { HostProbe } from '../../engine/resource/probe.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'

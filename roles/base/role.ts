@@ -1,4 +1,4 @@
-import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { defineRole, type RoleView } from '../../engine/play/roles/role.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { HostProbe } from '../../engine/resource/probe.ts'
 import { type AnyResource, present } from '../../engine/resource/resource.ts'

@@ -1,6 +1,6 @@
 // The inventory's proxy, registry mirrors and logins, as settings of apt, containerd, the kubelet and buildah.
 
-import type { RoleView } from '../../engine/play/role.ts'
+import type { RoleView } from '../../engine/play/roles/role.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { type FilePart, rootFile } from '../../engine/resources/file-part.ts'

@@ -1,8 +1,7 @@
 import { join } from 'node:path'
 import { labKey } from '../../engine/inventory/lab.ts'
-import { defineFact } from '../../engine/play/fact.ts'
-import { configFolder, configsFolder } from '../../engine/play/folders.ts'
-import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { defineFact } from '../../engine/play/roles/fact.ts'
+import { defineRole, type RoleView } from '../../engine/play/roles/role.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { ApiProbe } from '../../engine/resource/probe.ts'
@@ -10,6 +9,7 @@ import { type AnyResource, absent, onOperator, present, type Resource } from '..
 import { removal } from '../../engine/resources/content.ts'
 import { operatorFile, operatorFileAbsent } from '../../engine/resources/operator-file.ts'
 import { Secret } from '../../engine/shell/secret.ts'
+import { configFolder, configsFolder } from '../../engine/state/folders.ts'
 import { credentialsFact } from '../../kube/systems/credentials.ts'
 import { type AnySystem, type CredentialsSpec, systemsFact, systemsOf } from '../../kube/systems/system.ts'
 

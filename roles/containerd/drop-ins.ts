@@ -1,6 +1,6 @@
 // systemd drop-ins for containerd and its containers.
-import { defineFact } from '../../engine/play/fact.ts'
-import type { RoleView } from '../../engine/play/role.ts'
+import { defineFact } from '../../engine/play/roles/fact.ts'
+import type { RoleView } from '../../engine/play/roles/role.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { rootFile } from '../../engine/resources/file-part.ts'
 import { fileSet } from '../base/file-set.ts'

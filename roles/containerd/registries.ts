@@ -1,6 +1,6 @@
 // containerd's certs.d: where the images of each registry name come from.
 
-import type { RoleView } from '../../engine/play/role.ts'
+import type { RoleView } from '../../engine/play/roles/role.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { directory } from '../../engine/resources/directory.ts'

@@ -1,5 +1,5 @@
 import { AndamioError } from '../../engine/errors.ts'
-import { defineRole } from '../../engine/play/role.ts'
+import { defineRole } from '../../engine/play/roles/role.ts'
 import { aptHold, aptPackages } from '../../engine/resources/apt-packages.ts'
 import { aptRepository } from '../../engine/resources/apt-repository.ts'
 import { assertion } from '../../engine/resources/assertion.ts'

@@ -1,4 +1,4 @@
-import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { defineRole, type RoleView } from '../../engine/play/roles/role.ts'
 import { type AnyResource, absent, flatResources, type ResourceList } from '../../engine/resource/resource.ts'
 import { controlPlaneGroup, isHighlyAvailable } from '../../kube/api/cluster.ts'
 import { etcdRestoredFact, suspendWebhooks } from '../../kube/backup/webhooks.ts'

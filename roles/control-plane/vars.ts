@@ -1,4 +1,4 @@
-import type { Resolved, RoleView } from '../../engine/play/role.ts'
+import type { Resolved, RoleView } from '../../engine/play/roles/role.ts'
 import { Late } from '../../engine/resource/late.ts'
 import { isHighlyAvailable } from '../../kube/api/cluster.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'

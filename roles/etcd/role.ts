@@ -1,4 +1,4 @@
-import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { defineRole, type RoleView } from '../../engine/play/roles/role.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { etcdWritable } from '../../kube/control-plane/alarms.ts'
 import { initEtcd, joinEtcd, standaloneKubelet } from '../../kube/control-plane/external-etcd.ts'

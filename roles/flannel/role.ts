@@ -1,4 +1,4 @@
-import { defineRole } from '../../engine/play/role.ts'
+import { defineRole } from '../../engine/play/roles/role.ts'
 import type { Json } from '../../engine/report/events.ts'
 import type { Absent, AnyResource, Present, Resource } from '../../engine/resource/resource.ts'
 import { apiEndpointOf } from '../../kube/api/cluster.ts'

@@ -2,8 +2,8 @@
 
 import { AndamioError } from '../../engine/errors.ts'
 import type { InventoryHost } from '../../engine/inventory/lab.ts'
-import { defineFact } from '../../engine/play/fact.ts'
-import type { Run } from '../../engine/play/run.ts'
+import { defineFact } from '../../engine/play/roles/fact.ts'
+import type { Run } from '../../engine/play/run/run.ts'
 import type { HostFacts, HostWriter } from '../../engine/resource/host.ts'
 import { HostWriterOverSsh } from '../../engine/resource/writer.ts'
 import { sizeToBytes } from '../../engine/state/layout.ts'

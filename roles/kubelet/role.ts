@@ -1,4 +1,4 @@
-import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { defineRole, type RoleView } from '../../engine/play/roles/role.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { type AnyResource, absent, type Ref } from '../../engine/resource/resource.ts'
 import { apiPort, apiServerOf, controlPlaneGroup } from '../../kube/api/cluster.ts'

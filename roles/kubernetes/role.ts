@@ -1,4 +1,4 @@
-import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { defineRole, type RoleView } from '../../engine/play/roles/role.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { aptHold, aptPackages } from '../../engine/resources/apt-packages.ts'
 import { aptRepository } from '../../engine/resources/apt-repository.ts'

@@ -1,4 +1,4 @@
-import type { RoleView } from '../../engine/play/role.ts'
+import type { RoleView } from '../../engine/play/roles/role.ts'
 
 /** Variables of the system `ingress`, which the load balancer and the name server read too. */
 export const ingressVars = {

@@ -1,4 +1,4 @@
-import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { defineRole, type RoleView } from '../../engine/play/roles/role.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { purge } from '../../engine/resources/apt-get.ts'
 import { directory } from '../../engine/resources/directory.ts'

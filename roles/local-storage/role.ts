@@ -1,4 +1,4 @@
-import { defineRole } from '../../engine/play/role.ts'
+import { defineRole } from '../../engine/play/roles/role.ts'
 import { directory } from '../../engine/resources/directory.ts'
 import { isDataFolder } from '../../kube/nodes/data.ts'
 import { type Storage, systemsOf } from '../../kube/systems/system.ts'

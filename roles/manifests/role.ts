@@ -1,5 +1,5 @@
-import { defineFact } from '../../engine/play/fact.ts'
-import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { defineFact } from '../../engine/play/roles/fact.ts'
+import { defineRole, type RoleView } from '../../engine/play/roles/role.ts'
 import { Late } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import type { TemplateData } from '../../engine/resources/template.ts'

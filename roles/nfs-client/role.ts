@@ -1,4 +1,4 @@
-import { defineRole } from '../../engine/play/role.ts'
+import { defineRole } from '../../engine/play/roles/role.ts'
 import { aptPackages } from '../../engine/resources/apt-packages.ts'
 
 export const nfsClient = defineRole({

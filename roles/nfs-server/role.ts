@@ -1,5 +1,5 @@
-import { defineFact } from '../../engine/play/fact.ts'
-import { addressesOf, defineRole } from '../../engine/play/role.ts'
+import { defineFact } from '../../engine/play/roles/fact.ts'
+import { addressesOf, defineRole } from '../../engine/play/roles/role.ts'
 import type { Resource } from '../../engine/resource/resource.ts'
 import { aptPackages } from '../../engine/resources/apt-packages.ts'
 import { assertion } from '../../engine/resources/assertion.ts'

@@ -1,4 +1,4 @@
-import { defineRole } from '../../engine/play/role.ts'
+import { defineRole } from '../../engine/play/roles/role.ts'
 import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
 import { clusterImages, kubernetesImage } from '../../kube/source.ts'
 

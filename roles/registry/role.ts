@@ -1,4 +1,4 @@
-import { defineRole } from '../../engine/play/role.ts'
+import { defineRole } from '../../engine/play/roles/role.ts'
 import { aptPackages } from '../../engine/resources/apt-packages.ts'
 import { directory } from '../../engine/resources/directory.ts'
 import { file } from '../../engine/resources/file.ts'

@@ -1,5 +1,5 @@
 import { isIPv4 } from 'node:net'
-import { defineRole } from '../../engine/play/role.ts'
+import { defineRole } from '../../engine/play/roles/role.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { file, fileAbsent } from '../../engine/resources/file.ts'
 import { template } from '../../engine/resources/template.ts'

@@ -1,5 +1,5 @@
-import type { Fact } from '../../engine/play/fact.ts'
-import { type AnyRole, type RoleView, resolveVars } from '../../engine/play/role.ts'
+import type { Fact } from '../../engine/play/roles/fact.ts'
+import { type AnyRole, type RoleView, resolveVars } from '../../engine/play/roles/role.ts'
 import type { Json } from '../../engine/report/events.ts'
 import { Late } from '../../engine/resource/late.ts'
 import { type AnyResource, absent, flatResources } from '../../engine/resource/resource.ts'

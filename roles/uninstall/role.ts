@@ -1,6 +1,6 @@
 // The reverse of the lab's roles, for hosts that outlive the lab.
 
-import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { defineRole, type RoleView } from '../../engine/play/roles/role.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { aptRepositoryAbsent } from '../../engine/resources/apt-repository.ts'
 import { command } from '../../engine/resources/command.ts'

@@ -1,4 +1,4 @@
-import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { defineRole, type RoleView } from '../../engine/play/roles/role.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { clusterSettings } from '../../kube/control-plane/cluster-settings.ts'
 import { staticPods } from '../../kube/control-plane/static-pods.ts'

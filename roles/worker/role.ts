@@ -1,4 +1,4 @@
-import { defineRole, type RoleView } from '../../engine/play/role.ts'
+import { defineRole, type RoleView } from '../../engine/play/roles/role.ts'
 import { type AnyResource, absent, type WillChange } from '../../engine/resource/resource.ts'
 import { apiServerOf, controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { type KubeadmJoin, kubeadmJoin } from '../../kube/kubeadm/join.ts'

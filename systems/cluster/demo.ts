@@ -1,5 +1,5 @@
-import { type Check, expect } from '../../engine/play/checks.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { type Check, expect } from '../../engine/play/steps/checks.ts'
 import { counted } from '../../engine/report/text.ts'
 import { scene, showCommand, showHostCommand, showKubectl, showOutput, withCommands } from '../../kube/checks/scene.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'

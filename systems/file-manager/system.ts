@@ -1,7 +1,7 @@
 import { isOnPath } from '../../engine/inventory/called-as.mjs'
 import { labKey } from '../../engine/inventory/lab.ts'
-import { loopback } from '../../engine/play/ports.ts'
-import type { RoleView } from '../../engine/play/role.ts'
+import type { RoleView } from '../../engine/play/roles/role.ts'
+import { loopback } from '../../engine/play/run/ports.ts'
 import { defineSystem } from '../../kube/systems/system.ts'
 import { credentials, localFolder, noVariant, sharedFolder, type Variant, variantOf } from './variants.ts'
 

@@ -1,5 +1,5 @@
-import type { Check } from '../../engine/play/checks.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import type { Check } from '../../engine/play/steps/checks.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { type ConfigMap, refOf } from '../../kube/api/objects.ts'
 import { deleteAndWait, until, writerOf } from '../../kube/checks/cluster-reader.ts'

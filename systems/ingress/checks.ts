@@ -1,5 +1,5 @@
-import { type Check, expect } from '../../engine/play/checks.ts'
-import { sharedTarget } from '../../engine/play/hosts.ts'
+import { type Check, expect } from '../../engine/play/steps/checks.ts'
+import { sharedTarget } from '../../engine/play/steps/hosts.ts'
 import { sendRequest } from '../../kube/checks/http.ts'
 import { listAttachments } from '../../kube/manifest/gateway/routes.ts'
 import { manifestObjects } from '../../roles/manifests/role.ts'

@@ -1,5 +1,5 @@
 import { usageError } from '../../engine/errors.ts'
-import type { RoleView } from '../../engine/play/role.ts'
+import type { RoleView } from '../../engine/play/roles/role.ts'
 import { requestNodePort } from '../../kube/checks/http.ts'
 import { declareCrds, gatewayCrdsFact } from '../../kube/manifest/gateway/crds.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'

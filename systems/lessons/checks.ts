@@ -1,4 +1,4 @@
-import { type Check, expect } from '../../engine/play/checks.ts'
+import { type Check, expect } from '../../engine/play/steps/checks.ts'
 import { writerOf } from '../../kube/checks/cluster-reader.ts'
 import type { CheckedLab } from '../../kube/systems/system.ts'
 import { Sandbox, sandboxNamespace } from '../sandbox.ts'

@@ -1,5 +1,5 @@
-import { type Check, oncePerRun } from '../../engine/play/checks.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { type Check, oncePerRun } from '../../engine/play/steps/checks.ts'
 import type { KubeObject } from '../../kube/api/objects.ts'
 import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'
 import { inSandbox, type Sandbox } from '../sandbox.ts'

@@ -1,6 +1,6 @@
 import { json } from 'node:stream/consumers'
-import { type Check, expect } from '../../engine/play/checks.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { type Check, expect } from '../../engine/play/steps/checks.ts'
 import { podReadiness } from '../../kube/api/readiness.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { skipWithoutSpareWorker, writeDuringPowerFailure } from '../../kube/checks/hosts.ts'

@@ -1,5 +1,5 @@
-import { type Check, expect } from '../../engine/play/checks.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { type Check, expect } from '../../engine/play/steps/checks.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import type { Pod } from '../../kube/api/objects.ts'
 import { clusterOf, until } from '../../kube/checks/cluster-reader.ts'

@@ -1,5 +1,5 @@
-import { type Check, expect } from '../../engine/play/checks.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { type Check, expect } from '../../engine/play/steps/checks.ts'
 import { apiPort, pickControlPlane, serverName } from '../../kube/api/cluster.ts'
 import { clusterOf } from '../../kube/checks/cluster-reader.ts'
 import { type ConnectOptions, sendRequest } from '../../kube/checks/http.ts'

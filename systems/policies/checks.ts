@@ -1,4 +1,4 @@
-import { type Check, expect, oncePerRun } from '../../engine/play/checks.ts'
+import { type Check, expect, oncePerRun } from '../../engine/play/steps/checks.ts'
 import type { KindRef } from '../../kube/api/objects.ts'
 import { inSandbox, type Sandbox } from '../sandbox.ts'
 

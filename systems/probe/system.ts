@@ -1,5 +1,5 @@
 import { usageError } from '../../engine/errors.ts'
-import type { Check } from '../../engine/play/checks.ts'
+import type { Check } from '../../engine/play/steps/checks.ts'
 import { expectVolumeBound } from '../../kube/checks/cluster-reader.ts'
 import { defineSystem } from '../../kube/systems/system.ts'
 import { domainOf, ingressVars } from '../../roles/load-balancer/ingress-vars.ts'

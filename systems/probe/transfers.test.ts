@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, type RequestListener } from 'node:h
 import { buffer } from 'node:stream/consumers'
 import { describe, expect, it } from 'vitest'
 import { listen, serve } from '../../engine/connection/testing/http.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
 import { partialRun } from '../../engine/play/testing/partial-run.ts'
 import { directPorts } from '../../engine/play/testing/ports.ts'
 import { present } from '../../engine/resource/resource.ts'

@@ -1,5 +1,5 @@
-import { type Check, expect, skipUnless } from '../../engine/play/checks.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { type Check, expect, skipUnless } from '../../engine/play/steps/checks.ts'
 import type { KubeObject, Pod, Service } from '../../kube/api/objects.ts'
 import { podReadiness } from '../../kube/api/readiness.ts'
 import type { ClusterWriter } from '../../kube/api/writer.ts'

@@ -1,5 +1,5 @@
-import { type Check, expect } from '../../engine/play/checks.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { type Check, expect } from '../../engine/play/steps/checks.ts'
 import { pickControlPlane } from '../../kube/api/cluster.ts'
 import type { Pod } from '../../kube/api/objects.ts'
 import { podReadiness } from '../../kube/api/readiness.ts'

@@ -1,5 +1,5 @@
-import { type Check, expect, skipUnless } from '../../engine/play/checks.ts'
-import type { Run } from '../../engine/play/run.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { type Check, expect, skipUnless } from '../../engine/play/steps/checks.ts'
 import type { Pod } from '../../kube/api/objects.ts'
 import { clusterOf, until, writerOf } from '../../kube/checks/cluster-reader.ts'
 import { expectServed, underLoad } from '../../kube/checks/load.ts'

@@ -1,4 +1,4 @@
-import { cacheFolder } from '../../engine/play/folders.ts'
+import { cacheFolder } from '../../engine/state/folders.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
 import { gatewayCrds } from '../../mirror/gateway-api.ts'
 

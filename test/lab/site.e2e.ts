@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs'
 import { beforeAll, expect } from 'vitest'
 import { loadInventory } from '../../engine/inventory/load.ts'
-import { inventoryView } from '../../engine/play/role.ts'
+import { inventoryView } from '../../engine/play/roles/role.ts'
 import { systemsFact, systemsOf } from '../../kube/systems/system.ts'
 import { systems } from '../../lab/inventory/lab-systems.ts'
 import * as roles from '../../lab/inventory/roles.ts'

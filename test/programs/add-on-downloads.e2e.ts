@@ -1,9 +1,9 @@
 /** Add-ons come from a stand-in for their makers' servers, through faults of the network. Scripts stand in for the programs. Needs root. */
 import { join } from 'node:path'
 import { afterAll, beforeEach, expect, test } from 'vitest'
-import { cacheFolder } from '../../engine/play/folders.ts'
 import { runProgram } from '../../engine/process/run.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import { cacheFolder } from '../../engine/state/folders.ts'
 import { writeProgram } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
@@ -51,7 +51,7 @@ async function run(command: readonly string[]) {
 const andamio = [process.execPath, 'playbooks/lib/cli.mjs']
 const evaluate = (script: string): readonly string[] => [
   ...[process.execPath, '--import=tsx', '--input-type=module', '--eval'],
-  `import { cacheFolder } from './engine/play/folders.ts'
+  `import { cacheFolder } from './engine/state/folders.ts'
 const options = { cacheFolder: cacheFolder(), emit: ({ text }) => text && console.log(text), signal: new AbortController().signal }
 ${script}`,
 ]

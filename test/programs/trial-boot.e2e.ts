@@ -1,8 +1,8 @@
 /** The trial boot of QEMU in the real sandbox: emulated, and with stand-ins for /dev/kvm. Needs root. */
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
-import { cacheFolder } from '../../engine/play/folders.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import { cacheFolder } from '../../engine/state/folders.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { qemuKernel } from '../../mirror/qemu-kernel.ts'
 import { folderOf } from '../../mirror/step-key.ts'

@@ -1,4 +1,4 @@
-import { defineRole, type Role } from '../../engine/play/role.ts'
+import { defineRole, type Role } from '../../engine/play/roles/role.ts'
 import { absent, present, type Resource } from '../../engine/resource/resource.ts'
 import { sh } from '../../engine/shell/sh.ts'
 

@@ -1,4 +1,4 @@
-import { failureOf } from '../../engine/play/stop.ts'
+import { failureOf } from '../../engine/play/ending/stop.ts'
 import { findBuilder } from '../../kube/images/build.ts'
 import { installBuilder } from '../../lab/steps/sources/image-builder.ts'
 import { say } from './log.ts'

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { stringify } from 'yaml'
 import type { Connection } from '../../engine/connection/connection.ts'
 import { connectSsh } from '../../engine/connection/ssh.ts'
-import { Lease } from '../../engine/play/lease.ts'
+import { Lease } from '../../engine/play/locks/lease.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { type RunningPlaybook, startPlaybook } from './run-playbook.ts'
 

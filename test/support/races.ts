@@ -1,7 +1,7 @@
 import assert from 'node:assert'
 import { expect } from 'vitest'
 import type { Connection } from '../../engine/connection/connection.ts'
-import type { Lease } from '../../engine/play/lease.ts'
+import type { Lease } from '../../engine/play/locks/lease.ts'
 import { LeaseRefused } from '../../engine/resource/writer.ts'
 import { leaseOver } from './operators.ts'
 import { randomFrom } from './random.ts'

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { cp, mkdir } from 'node:fs/promises'
 import { promisify } from 'node:util'
-import { cacheFolder } from '../../engine/play/folders.ts'
+import { cacheFolder } from '../../engine/state/folders.ts'
 import { buildStep } from '../../mirror/build-step.ts'
 import { kernel } from '../../mirror/kernel.ts'
 import { say } from './log.ts'

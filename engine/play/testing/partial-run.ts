@@ -1,4 +1,4 @@
-import type { Run } from '../run.ts'
+import type { Run } from '../run/run.ts'
 
 /** Any member may be left out, also in what a method returns. The compiler needs the limit of three levels. */
 type Subset<T, Path extends unknown[] = []> = Path['length'] extends 3

@@ -9,7 +9,7 @@ import { sshEndpoint } from '../../connection/testing/endpoint.ts'
 import { makeKey } from '../../connection/testing/keys.ts'
 import { startSshd } from '../../connection/testing/sshd.ts'
 import type { Found } from '../../provider/provider.ts'
-import { loopback, Ports } from '../ports.ts'
+import { loopback, Ports } from '../run/ports.ts'
 
 /** The ports of hosts at these loopback addresses, which have no sshd. */
 export function directPorts(addresses: ReadonlyMap<string, string> = new Map()): Ports {

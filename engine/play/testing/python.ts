@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto'
 import { access, mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { cacheFolder } from '../folders.ts'
+import { cacheFolder } from '../../state/folders.ts'
 
 const run = promisify(execFile)
 const limit = { timeout: 600_000 }

@@ -1,9 +1,9 @@
 import type { Connection } from '../../connection/connection.ts'
 import type { ResourceEnd } from '../../report/events.ts'
 import type { ResourceList } from '../../resource/resource.ts'
-import { play } from '../play.ts'
-import { defineRole, type RoleView } from '../role.ts'
-import type { RunOptions } from '../run-parts.ts'
+import type { RunOptions } from '../context.ts'
+import { play } from '../plays/play.ts'
+import { defineRole, type RoleView } from '../roles/role.ts'
 import { performSteps } from './runs.ts'
 
 // biome-ignore lint/suspicious/noExplicitAny: roles in plain JavaScript can read any variable.

@@ -2,11 +2,11 @@
 
 import type { ExitCode } from '../../errors.ts'
 import type { Event } from '../../report/events.ts'
+import type { RunDependencies, RunOptions } from '../context.ts'
+import type { Build } from '../ending/unfinished-run.ts'
 import { type PlaybookContext, perform } from '../playbook.ts'
-import { Run } from '../run.ts'
-import type { RunDependencies, RunOptions } from '../run-parts.ts'
-import type { Step } from '../step.ts'
-import type { Build } from '../unfinished-run.ts'
+import type { Step } from '../plays/step.ts'
+import { Run } from '../run/run.ts'
 import { labOf, runningOnLocalhost, strictProvider } from './lab.ts'
 
 type Overrides<Parts> = Partial<Omit<Parts, 'options'>> & { readonly options?: Partial<RunOptions> }

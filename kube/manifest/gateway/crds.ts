@@ -2,7 +2,7 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { AndamioError } from '../../../engine/errors.ts'
-import { defineFact } from '../../../engine/play/fact.ts'
+import { defineFact } from '../../../engine/play/roles/fact.ts'
 import type { Late } from '../../../engine/resource/late.ts'
 import { gatewayGroup } from '../../api/kinds.ts'
 import type { AnyObject } from '../../api/objects.ts'

@@ -1,9 +1,9 @@
 // What `backup` and `restore` have in common.
 import { AndamioError } from '../../../engine/errors.ts'
-import { playList } from '../../../engine/play/play-roles.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { withPlay } from '../../../engine/play/step.ts'
-import { stopIfFailed } from '../../../engine/play/stop.ts'
+import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
+import { playList } from '../../../engine/play/plays/play-roles.ts'
+import { withPlay } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import type { Change } from '../../../engine/report/events.ts'
 import { megabytes } from '../../../engine/report/text.ts'
 import { operator } from '../../../engine/resource/resource.ts'

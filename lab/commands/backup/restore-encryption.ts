@@ -1,5 +1,5 @@
 // Finds the EncryptionConfiguration with which a restored cluster can read its Secrets.
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { Secret } from '../../../engine/shell/secret.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'

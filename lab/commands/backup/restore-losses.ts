@@ -1,8 +1,8 @@
 // What a restore destroys: all that the lab has, and the backup lacks or has in another version.
 import { existsSync } from 'node:fs'
 import { AndamioError } from '../../../engine/errors.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { hasHosts } from '../../../engine/play/run-parts.ts'
+import { hasHosts } from '../../../engine/play/context.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { counted, truncateList } from '../../../engine/report/text.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'

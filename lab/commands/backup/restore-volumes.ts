@@ -1,6 +1,6 @@
 // A restore without volumes rolls back PersistentVolumes but not their folders, so the two may no longer match.
 import { dirname, join } from 'node:path/posix'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { cluster } from '../../../kube/api/cluster.ts'

@@ -1,7 +1,7 @@
 // Selects the volume folders of a backup and packs them.
 import { AndamioError } from '../../../engine/errors.ts'
-import { retiredHosts } from '../../../engine/play/hosts.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { retiredHosts } from '../../../engine/play/steps/hosts.ts'
 import { truncateList } from '../../../engine/report/text.ts'
 import type { HostShell } from '../../../engine/resource/host-shell.ts'
 import { sh } from '../../../engine/shell/sh.ts'

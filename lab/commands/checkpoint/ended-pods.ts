@@ -1,6 +1,6 @@
 // A save restarts the hosts, and a kubelet never starts the containers of a pod with `restartPolicy: Never` again.
 import { unlessAborted } from '../../../engine/connection/failures.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { type Pod, refOf, showRef } from '../../../kube/api/objects.ts'

@@ -9,7 +9,7 @@ const { resume } = vi.hoisted(() => ({ resume: vi.fn() }))
 vi.mock('../drill/restart.ts', () => ({ resumeDrill: vi.fn() }))
 vi.mock('./working-parts.ts', () => ({ awaitWorkingParts: vi.fn() }))
 vi.mock('../../daemons/background-forward.ts', () => ({ resumeForward: () => ({ perform: resume }) }))
-vi.mock('../../../engine/play/play-roles.ts', () => ({ playList: async () => undefined }))
+vi.mock('../../../engine/play/plays/play-roles.ts', () => ({ playList: async () => undefined }))
 vi.mock('../../inventory/providers.ts', () => ({
   providerFor: async () => ({ create: () => ({ shared: [], hosts: new Map() }) }),
 }))

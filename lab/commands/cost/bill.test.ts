@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { AndamioError } from '../../../engine/errors.ts'
-import { RunStopped } from '../../../engine/play/stop.ts'
+import { RunStopped } from '../../../engine/play/ending/stop.ts'
 import { strictProvider } from '../../../engine/play/testing/lab.ts'
 import { performSteps } from '../../../engine/play/testing/runs.ts'
 import type { BilledDisk, BilledHost, Provider } from '../../../engine/provider/provider.ts'

@@ -1,7 +1,7 @@
 import { AndamioError } from '../../../engine/errors.ts'
 import { calledAs } from '../../../engine/inventory/called-as.mjs'
-import type { Run } from '../../../engine/play/run.ts'
-import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { type Bill, type BilledDisk, type BilledHost, hoursOfMonth } from '../../../engine/provider/provider.ts'
 import { counted } from '../../../engine/report/text.ts'
 

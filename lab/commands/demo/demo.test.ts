@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, it, onTestFinished } from 'vitest'
-import type { Check } from '../../../engine/play/checks.ts'
+import type { Check } from '../../../engine/play/steps/checks.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { runInProcess } from '../../testing/in-process.ts'
 import { confirmDemo, runScenes } from './demo.ts'

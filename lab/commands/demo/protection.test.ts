@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { protectionFile } from '../../../engine/play/loss-gate.ts'
+import { protectionFile } from '../../../engine/play/consent/loss-gate.ts'
 import { write } from '../../../engine/testing/files.ts'
 import { ownerLabel, ownerOf } from '../../../kube/manifest/ownership.ts'
 import { defineSystem } from '../../../kube/systems/system.ts'

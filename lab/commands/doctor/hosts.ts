@@ -1,6 +1,6 @@
 import { daysLeft } from '../../../engine/pki/renewal.ts'
-import { type Check, expect } from '../../../engine/play/checks.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import type { Found } from '../../../engine/provider/provider.ts'
 import { counted } from '../../../engine/report/text.ts'
 import type { HostFacts } from '../../../engine/resource/host.ts'

@@ -1,6 +1,6 @@
 import { openWithTimeout } from '../../../engine/connection/failures.ts'
-import { type Check, expect } from '../../../engine/play/checks.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import { truncateList } from '../../../engine/report/text.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'

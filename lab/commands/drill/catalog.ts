@@ -1,6 +1,6 @@
 // The drills: what each breaks, what a user would report, and where to look.
 
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import type { AnyObject, KubeObject, ObjectRef, Service } from '../../../kube/api/objects.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'

@@ -1,5 +1,5 @@
-import { type Check, skipUnless } from '../../../engine/play/checks.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { type Check, skipUnless } from '../../../engine/play/steps/checks.ts'
 import { drills } from './catalog.ts'
 import { requireHealthyLab, startDrill, undoDrill } from './lifecycle.ts'
 

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { write } from '../../../engine/testing/files.ts'
 import { faultTargetOf } from '../../../kube/faults/faults.ts'
 import { remindOfDrill } from '../../steps/hosts/state-folder.ts'

@@ -2,9 +2,9 @@
 
 import { AndamioError, exitCode } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { CheckFailed, connectHosts } from '../../../engine/play/checks.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { stopIfFailed } from '../../../engine/play/stop.ts'
+import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { CheckFailed, connectHosts } from '../../../engine/play/steps/checks.ts'
 import { labelLab } from '../../../engine/report/text.ts'
 import { until } from '../../../kube/checks/cluster-reader.ts'
 import { type Fault, faultTargetOf, injectFaults, undoFaults, untilRecovered } from '../../../kube/faults/faults.ts'

@@ -1,6 +1,6 @@
 // A boot repairs some faults. That is fair if the student reboots, but a checkpoint's restart must leave the drill as
 // it was. The drill's record notes these faults, so they go into the checkpoint and survive an interruption.
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { endsAtBoot, type HostFault, injectFaults, isAnyFaultActive } from '../../../kube/faults/faults.ts'
 import { type DrillRecord, readDrillRecord, writeDrillRecord } from '../../state/drill-record.ts'
 

@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, test, vi } from 'vitest'
-import { inventoryView } from '../../../engine/play/role.ts'
+import { inventoryView } from '../../../engine/play/roles/role.ts'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import { partialRun } from '../../../engine/play/testing/partial-run.ts'
 import { startDaemon, stopDaemon } from '../../../engine/process/daemon.ts'

@@ -1,7 +1,7 @@
 // What `forward` knows of a lab whose hosts and API come and go. If a question gets no answer, the last one holds.
 import { setTimeout as sleep } from 'node:timers/promises'
-import { cacheFolder } from '../../../engine/play/folders.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { cacheFolder } from '../../../engine/state/folders.ts'
 import { apiPort, cluster, pickControlPlane } from '../../../kube/api/cluster.ts'
 import type { Service } from '../../../kube/api/objects.ts'
 import { isRunning, listServices } from '../../inventory/client-ports.ts'

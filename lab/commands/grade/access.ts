@@ -1,6 +1,6 @@
 // Rubric checks with `as`: they query a subject's RBAC permissions, as `kubectl auth can-i` does.
 
-import { expect } from '../../../engine/play/checks.ts'
+import { expect } from '../../../engine/play/steps/checks.ts'
 import { truncateList } from '../../../engine/report/text.ts'
 import { groupOf } from '../../../kube/api/objects.ts'
 import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'

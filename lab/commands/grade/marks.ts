@@ -1,7 +1,7 @@
 // Turns the checks of a rubric into marks: passed, failed, or not graded.
 import pLimit from 'p-limit'
-import { CheckFailed } from '../../../engine/play/checks.ts'
-import { failureOf, RunStopped } from '../../../engine/play/stop.ts'
+import { failureOf, RunStopped } from '../../../engine/play/ending/stop.ts'
+import { CheckFailed } from '../../../engine/play/steps/checks.ts'
 import { clip, oneLine } from '../../../engine/report/text.ts'
 import { sanitizeForLog } from '../../../engine/shell/redact.ts'
 import type { Rubric, RubricCheck } from './rubric.ts'

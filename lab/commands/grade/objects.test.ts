@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
-import { CheckFailed } from '../../../engine/play/checks.ts'
+import { CheckFailed } from '../../../engine/play/steps/checks.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { compare } from './expectations.ts'
 import { checkObjects } from './objects.ts'

@@ -1,7 +1,7 @@
 // Rubric checks with `get`: they select objects of the cluster and compare their fields.
 import { unlessAborted } from '../../../engine/connection/failures.ts'
-import { CheckFailed, expect } from '../../../engine/play/checks.ts'
-import { failureOf } from '../../../engine/play/stop.ts'
+import { failureOf } from '../../../engine/play/ending/stop.ts'
+import { CheckFailed, expect } from '../../../engine/play/steps/checks.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { closest } from '../../../engine/suggest.ts'
 import { builtInKinds, type ServedKind } from '../../../kube/api/kinds.ts'

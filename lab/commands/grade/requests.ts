@@ -1,7 +1,7 @@
 // Rubric checks with `http`: a GET to the NodePort of a Service, or to the host of an Ingress.
 import type { IncomingMessage } from 'node:http'
-import { CheckFailed, expect } from '../../../engine/play/checks.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { CheckFailed, expect } from '../../../engine/play/steps/checks.ts'
 import { megabytes } from '../../../engine/report/text.ts'
 import type { AnyObject, Ingress, Service } from '../../../kube/api/objects.ts'
 import { NoResponse } from '../../../kube/checks/cluster-reader.ts'

@@ -1,5 +1,5 @@
 // The `rollout` and `mounts` conditions of a rubric check, which depend on several fields of a workload.
-import { expect } from '../../../engine/play/checks.ts'
+import { expect } from '../../../engine/play/steps/checks.ts'
 import { counted } from '../../../engine/report/text.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { fieldAt, isMapping, type Mapping } from '../../../kube/manifest/read/parsed.ts'

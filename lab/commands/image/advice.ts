@@ -2,8 +2,8 @@
 
 import { AndamioError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { suggest, summarize } from '../../../engine/play/closing.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import { suggest, summarize } from '../../../engine/play/ending/closing.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import type { Loss } from '../../../engine/report/events.ts'
 import { type ImageVersion, type LoadedImage, qualifyName, shortenName, stripTag } from '../../../kube/images/loaded.ts'
 import type { ImageUser } from '../../../kube/images/users.ts'

@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { usageError } from '../../../engine/errors.ts'
-import type { Options } from '../../../engine/play/options.ts'
+import type { Options } from '../../../engine/play/arguments/options.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
 import { type ImageBuild, isFolder, repositoryName } from '../../../kube/images/context.ts'
 import { parseName, shortenName, stripTag } from '../../../kube/images/loaded.ts'

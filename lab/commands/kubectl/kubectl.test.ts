@@ -1,7 +1,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test, vi } from 'vitest'
-import { readOptions } from '../../../engine/play/read-options.mjs'
+import { readOptions } from '../../../engine/play/arguments/read-options.mjs'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import { partialRun } from '../../../engine/play/testing/partial-run.ts'
 import { absent, present, unknown } from '../../../engine/resource/resource.ts'

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { type Document, isMap, parseDocument } from 'yaml'
 import { fileUnwritable, usageError } from '../../../engine/errors.ts'
 import { openInventory } from '../../../engine/inventory/load.ts'
-import { labsFolder } from '../../../engine/play/folders.ts'
+import { labsFolder } from '../../../engine/state/folders.ts'
 
 export interface ScratchInventory {
   readonly lab: string

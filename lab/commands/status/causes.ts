@@ -2,7 +2,7 @@
 
 import { isError, type Problem } from '../../../engine/errors.ts'
 import { adviseRestore, commandFor } from '../../../engine/inventory/command-for.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { clip } from '../../../engine/report/text.ts'
 import { type AnyObject, conditionOf, type Node, type Pod, showRef } from '../../../kube/api/objects.ts'
 import { nodeReadiness, podReadiness, podState } from '../../../kube/api/readiness.ts'

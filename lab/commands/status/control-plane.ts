@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseCertificate } from '../../../engine/pki/renewal.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import type { Json } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { raw, sh } from '../../../engine/shell/sh.ts'

@@ -2,7 +2,7 @@
 
 import { errorIf } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'

@@ -1,5 +1,5 @@
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
 import { isLabImage, listLoadedNames, shortenName } from '../../../kube/images/loaded.ts'
 import { listImageUsers } from '../../../kube/images/users.ts'

@@ -1,9 +1,9 @@
 // The way back for a lab that `up` cannot repair: its newest checkpoint and its newest backup.
 import { exitCode } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { offerRecovery } from '../../../engine/play/closing.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { hasHosts } from '../../../engine/play/run-parts.ts'
+import { hasHosts } from '../../../engine/play/context.ts'
+import { offerRecovery } from '../../../engine/play/ending/closing.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { CheckpointStore } from '../../state/checkpoint-store/store.ts'
 import { describeAge } from '../backup/history.ts'
 

@@ -1,7 +1,7 @@
 // The requests that end `status` and `up`. kube/checks/network.test.ts has those of the network.
 import { expect, test } from 'vitest'
 import { AndamioError } from '../../../engine/errors.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { present } from '../../../engine/resource/resource.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { ApiRefusal } from '../../../kube/api/errors.ts'

@@ -3,7 +3,7 @@
 import { openWithTimeout } from '../../../engine/connection/failures.ts'
 import { errorIf } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { type AnyObject, type KubeObject, type Pod, refOf, type Service, showRef } from '../../../kube/api/objects.ts'
 import { type ClusterReader, listWorkloads } from '../../../kube/api/reader.ts'
 import { podState } from '../../../kube/api/readiness.ts'

@@ -2,7 +2,7 @@
 
 import { setTimeout } from 'node:timers/promises'
 import { AndamioError, type ExitCode, exitCode, isError } from '../../../engine/errors.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { cluster } from '../../../kube/api/cluster.ts'

@@ -1,10 +1,10 @@
 // Garbage collection of old builds. It runs after every tenth push, and when the registry's disk is nearly full.
 
 import { AndamioError } from '../../../engine/errors.ts'
-import { playList } from '../../../engine/play/play-roles.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { defineStep, type Step, withPlay } from '../../../engine/play/step.ts'
-import { stopIfFailed } from '../../../engine/play/stop.ts'
+import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
+import { playList } from '../../../engine/play/plays/play-roles.ts'
+import { defineStep, type Step, withPlay } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import type { Change } from '../../../engine/report/events.ts'
 import { keyOf } from '../../../engine/resource/converge.ts'
 import { task } from '../../../engine/resource/task.ts'

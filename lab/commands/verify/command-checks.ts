@@ -1,6 +1,7 @@
 // The checks of the system `cluster` that run commands of andamio, which a system cannot import.
-import { type Check, expect } from '../../../engine/play/checks.ts'
-import type { Run } from '../../../engine/play/run.ts'
+
+import type { Run } from '../../../engine/play/run/run.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import { truncateList } from '../../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import type { AnySystem } from '../../../kube/systems/system.ts'

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { oncePerRun } from '../../../engine/play/checks.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { oncePerRun } from '../../../engine/play/steps/checks.ts'
 import { selectByIds, sortByNumber, verifyLab, withoutRepeats } from './verify.ts'
 
 it('sorts checks by number, those of the lab and of its systems together', () => {

@@ -1,8 +1,8 @@
 import { labKey } from '../../../engine/inventory/lab.ts'
-import { sharedTarget } from '../../../engine/play/hosts.ts'
-import { playResources } from '../../../engine/play/play.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { playResources } from '../../../engine/play/plays/play.ts'
+import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { onOperator, operator, present, type Resource } from '../../../engine/resource/resource.ts'
 import {
   CredentialsStore,

@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { labKey } from '../../../engine/inventory/lab.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { describeLab, listLabs } from '../../identity/record.ts'
 import { envCommand, portableName } from '../../inventory/selected-inventory.ts'
 

@@ -1,7 +1,7 @@
 // What a lab consists of, for the end of `up` and of its plan.
 import type { InventoryHost, LabHosts } from '../../../engine/inventory/lab.ts'
-import { summarize } from '../../../engine/play/closing.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import { summarize } from '../../../engine/play/ending/closing.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { counted, formatNameRanges, gibibytes, truncateList } from '../../../engine/report/text.ts'
 import { sizeToBytes } from '../../../engine/state/layout.ts'
 import { pickControlPlane } from '../../../kube/api/cluster.ts'

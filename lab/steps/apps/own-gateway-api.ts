@@ -1,7 +1,7 @@
 /** Only the cluster shows whether its user has installed Gateway API by hand. The apps are then applied as written. */
 import { unlessAborted } from '../../../engine/connection/failures.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { hasForeignCrds } from '../../../kube/manifest/gateway/status.ts'
 import { type AnySystem, systemsFact } from '../../../kube/systems/system.ts'

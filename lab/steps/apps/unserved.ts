@@ -1,8 +1,8 @@
 // Objects that the API accepts, and that have no effect until an add-on is installed.
 import { AndamioError, type Problem } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { type AnyObject, type KindRef, refOf, showRef } from '../../../kube/api/objects.ts'
 import { type ClusterReader, listWorkloads } from '../../../kube/api/reader.ts'

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
-import { inventoryView } from '../../../engine/play/role.ts'
+import { inventoryView } from '../../../engine/play/roles/role.ts'
 import { present } from '../../../engine/resource/resource.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { ApiUnreachable } from '../../../kube/api/errors.ts'

@@ -1,10 +1,10 @@
 // Flannel and kube-proxy write a node's routes and rules at startup, and do not always restore deleted ones.
 
 import { AndamioError } from '../../../engine/errors.ts'
-import { playList } from '../../../engine/play/play-roles.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { defineStep, findExcludedApiHost, type Step, withPlay } from '../../../engine/play/step.ts'
-import { stopIfFailed } from '../../../engine/play/stop.ts'
+import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
+import { playList } from '../../../engine/play/plays/play-roles.ts'
+import { defineStep, findExcludedApiHost, type Step, withPlay } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { notYet, pollUntil } from '../../../engine/process/poll.ts'
 import { present, type Resource, unknown } from '../../../engine/resource/resource.ts'
 import { sh } from '../../../engine/shell/sh.ts'

@@ -1,8 +1,8 @@
 // The check that ends `up` and `status`. Objects can explain a failure, but only requests prove that the lab works.
 
 import { AndamioError, type Problem } from '../../../engine/errors.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { defineStep, type Step, withPlay } from '../../../engine/play/step.ts'
+import { defineStep, type Step, withPlay } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { labelLab, truncateList } from '../../../engine/report/text.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { showRef } from '../../../kube/api/objects.ts'

@@ -1,9 +1,9 @@
 // Decides the lab's Service range once the hosts' addresses are known, and before a node is prepared.
 import { isIPv4 } from 'node:net'
 import { AndamioError, errorIf, isError, type Problem } from '../../../engine/errors.ts'
-import { sharedTarget } from '../../../engine/play/hosts.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { truncateList } from '../../../engine/report/text.ts'
 import { type Cidr, overlaps } from '../../../engine/state/subnet.ts'

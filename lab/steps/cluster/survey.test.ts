@@ -1,7 +1,7 @@
 // From the files of a host to the refusal of `up`. kube/control-plane/decision.test.ts has all combinations.
 import { expect, test } from 'vitest'
 import { stringify } from 'yaml'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { labOf, runningOnLocalhost, strictProvider } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
 import { present } from '../../../engine/resource/resource.ts'

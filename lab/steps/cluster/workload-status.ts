@@ -1,6 +1,6 @@
 import { AndamioError } from '../../../engine/errors.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { defineStep, type Step, withPlay } from '../../../engine/play/step.ts'
+import { defineStep, type Step, withPlay } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { type Pod, refOf, showRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'

@@ -1,12 +1,12 @@
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { writePrivateFile } from '../../../engine/pki/authority.ts'
-import { sharedTarget } from '../../../engine/play/hosts.ts'
-import { protectionFile } from '../../../engine/play/loss-gate.ts'
-import { playList } from '../../../engine/play/play-roles.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { defineStep, type Step } from '../../../engine/play/step.ts'
-import { stopIfFailed } from '../../../engine/play/stop.ts'
+import { protectionFile } from '../../../engine/play/consent/loss-gate.ts'
+import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
+import { playList } from '../../../engine/play/plays/play-roles.ts'
+import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { absent, onOperator, present, type Resource } from '../../../engine/resource/resource.ts'
 
 const title = "Store the lab's protection"

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import type { Run } from '../../../engine/play/run.ts'
-import type { Step } from '../../../engine/play/step.ts'
+import type { Step } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import { performSteps } from '../../../engine/play/testing/runs.ts'
 import type { Event } from '../../../engine/report/events.ts'

@@ -1,9 +1,9 @@
 // The steps that check a lab's state folder before a run, and remove it after the last one.
 import { existsSync } from 'node:fs'
-import { forgetLab as removeStateFolder } from '../../../engine/play/forget-lab.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { hasHosts } from '../../../engine/play/run-parts.ts'
-import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { hasHosts } from '../../../engine/play/context.ts'
+import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { forgetLab as removeStateFolder } from '../../../engine/play/steps/forget-lab.ts'
 import { checkpointsFolder } from '../../../engine/state/layout.ts'
 import { listUserFileLosses } from '../../state/losses.ts'
 import { remindOfUnfinished, throwIfBlocked } from '../../state/unfinished.ts'

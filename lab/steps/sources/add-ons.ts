@@ -1,8 +1,9 @@
 // Which of a lab's images get their program from its makers. A plan assumes that the downloads succeed.
-import { cacheFolder } from '../../../engine/play/folders.ts'
-import { sharedTarget } from '../../../engine/play/hosts.ts'
-import type { Run } from '../../../engine/play/run.ts'
+
+import type { Run } from '../../../engine/play/run/run.ts'
+import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { readJson } from '../../../engine/state/atomic.ts'
+import { cacheFolder } from '../../../engine/state/folders.ts'
 import { type ImageContext, imageContext } from '../../../kube/images/context.ts'
 import { releasedBuildOf } from '../../../kube/images/released.ts'
 import { imageId } from '../../../kube/lab-versions.ts'

@@ -1,7 +1,7 @@
 // Tries the proxy from the hosts, whose network may differ from this machine's.
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { type Check, CheckFailed, expect } from '../../../engine/play/checks.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { type Check, CheckFailed, expect } from '../../../engine/play/steps/checks.ts'
 import { hostEnvironment, upstreamVarsOf } from '../../../kube/upstream-access.ts'
 
 /** A proxy checks credentials before it resolves the name, so a request for an invalid name is enough. */

@@ -1,6 +1,6 @@
 import { beforeEach, expect, it, vi } from 'vitest'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { labOf, strictProvider } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
 import type { Found } from '../../../engine/provider/provider.ts'

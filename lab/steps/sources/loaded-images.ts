@@ -1,10 +1,10 @@
 // Brings the registry and the nodes to the record of loaded images, for `up` and for `image`.
 
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { playInBatches } from '../../../engine/play/play.ts'
-import { playList } from '../../../engine/play/play-roles.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { playInBatches } from '../../../engine/play/plays/play.ts'
+import { playList } from '../../../engine/play/plays/play-roles.ts'
+import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import type { AnyResource } from '../../../engine/resource/resource.ts'
 import { type LoadedImage, listLoadedNames, readLoaded, shortenName, writeLoaded } from '../../../kube/images/loaded.ts'
 import { isStored, linksScript, loadedInRegistry } from '../../../kube/images/loaded-in-registry.ts'

@@ -1,8 +1,8 @@
 // Which parts and images a run gives its lab, and which of them must be built.
 
-import { cacheFolder } from '../../../engine/play/folders.ts'
-import { sharedTarget } from '../../../engine/play/hosts.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
+import { cacheFolder } from '../../../engine/state/folders.ts'
 import { currentVersions, imageId } from '../../../kube/lab-versions.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { pinnedVersion } from '../../../kube/source.ts'

@@ -1,6 +1,7 @@
 /** Lists the data that is lost with a host. If a lookup fails, the loss is still reported, with less detail. */
-import { diskLoss, withRetiredHosts } from '../../../engine/play/hosts.ts'
-import type { Run } from '../../../engine/play/run.ts'
+
+import type { Run } from '../../../engine/play/run/run.ts'
+import { diskLoss, withRetiredHosts } from '../../../engine/play/steps/hosts.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { isWithin } from '../../../engine/resources/prerequisites.ts'
 import { sh } from '../../../engine/shell/sh.ts'

@@ -1,7 +1,7 @@
 /** Finds data that exists only in pods, for the commands that may delete them. */
 import { unlessAborted } from '../../../engine/connection/failures.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { defineStep, type Step } from '../../../engine/play/step.ts'
+import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { type Pod, refOf, showRef } from '../../../kube/api/objects.ts'

@@ -2,9 +2,9 @@
 // that, and the folders of their volumes are missing.
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { playList } from '../../../engine/play/play-roles.ts'
-import type { Run } from '../../../engine/play/run.ts'
-import { stopIfFailed } from '../../../engine/play/stop.ts'
+import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
+import { playList } from '../../../engine/play/plays/play-roles.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { directory } from '../../../engine/resources/directory.ts'
 import { isWithin } from '../../../engine/resources/prerequisites.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'

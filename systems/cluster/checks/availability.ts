@@ -1,6 +1,7 @@
 // Checks that stop a component. `whileStopped` starts it again, also after a failure or an interrupt.
-import { type Check, expect, skipUnless } from '../../../engine/play/checks.ts'
-import type { Run } from '../../../engine/play/run.ts'
+
+import type { Run } from '../../../engine/play/run/run.ts'
+import { type Check, expect, skipUnless } from '../../../engine/play/steps/checks.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { controlPlaneGroup, pickControlPlane, proxyPort } from '../../../kube/api/cluster.ts'
 import { conditionOf, type Lease, type Node } from '../../../kube/api/objects.ts'

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { requestText } from '../../../kube/checks/http.ts'

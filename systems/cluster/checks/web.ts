@@ -1,6 +1,6 @@
 // The workload that most checks of the cluster use: the Deployment and Service `web`, and a pod that calls them.
 
-import { expect } from '../../../engine/play/checks.ts'
+import { expect } from '../../../engine/play/steps/checks.ts'
 import type { Json } from '../../../engine/report/events.ts'
 import type { EndpointSlice, KubeObject, Pod, Service } from '../../../kube/api/objects.ts'
 import { NoResponse } from '../../../kube/checks/cluster-reader.ts'

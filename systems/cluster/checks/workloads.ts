@@ -1,4 +1,4 @@
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import { counted, truncateList } from '../../../engine/report/text.ts'
 import { type Event, type KubeObject, type Pod, refOf } from '../../../kube/api/objects.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'

@@ -1,4 +1,4 @@
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import { brokerPort } from '../../../images/file-manager/protocol/limits.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'

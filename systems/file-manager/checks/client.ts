@@ -5,7 +5,7 @@ import { text } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { withTimeout } from '../../../engine/connection/failures.ts'
 import { labKey } from '../../../engine/inventory/lab.ts'
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import { brokerPort, serverPort } from '../../../images/file-manager/protocol/limits.ts'
 import type { FileManagerFixture } from './fixture.ts'
 

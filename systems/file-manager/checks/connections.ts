@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as pause } from 'node:timers/promises'
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import { FileManagerError } from '../../../images/file-manager/protocol/errors.ts'
 import { brokerPort } from '../../../images/file-manager/protocol/limits.ts'
 import { connect, type Session } from '../../../images/file-manager/protocol/session.ts'

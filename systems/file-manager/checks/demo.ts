@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import {
   scene,
   showCommand,

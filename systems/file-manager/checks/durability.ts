@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { until, writerOf } from '../../../kube/checks/cluster-reader.ts'
 import { canRestartHosts, rebootHosts, startHosts, stopHost, waitUntilLabReady } from '../../../kube/checks/hosts.ts'

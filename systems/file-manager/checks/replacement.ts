@@ -1,5 +1,5 @@
-import { type Check, expect } from '../../../engine/play/checks.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
 import { clusterOf, expectVolumeBound, until, writerOf } from '../../../kube/checks/cluster-reader.ts'
 import { runKubectl } from '../../../kube/checks/scene.ts'

@@ -1,5 +1,5 @@
 import { labKey } from '../../../engine/inventory/lab.ts'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { type Access, findAccess } from '../../../images/file-manager/client/access.ts'
 import { Problem } from '../../../images/file-manager/client/problem.ts'
 import { brokerPort, serverPort, times } from '../../../images/file-manager/protocol/limits.ts'

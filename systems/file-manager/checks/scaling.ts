@@ -1,4 +1,4 @@
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import type { ClusterWriter } from '../../../kube/api/writer.ts'
 import { until, writerOf } from '../../../kube/checks/cluster-reader.ts'
 import { connectToNamedServer, listFileNames } from './connections.ts'

@@ -1,4 +1,4 @@
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { brokerPort, serverPort } from '../../../images/file-manager/protocol/limits.ts'
 import { connect } from '../../../images/file-manager/protocol/session.ts'

@@ -1,4 +1,4 @@
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import type { Pod } from '../../../kube/api/objects.ts'

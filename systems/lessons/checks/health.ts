@@ -1,4 +1,4 @@
-import { expect } from '../../../engine/play/checks.ts'
+import { expect } from '../../../engine/play/steps/checks.ts'
 import type { ContainerStatus, EndpointSlice, Event, Pod } from '../../../kube/api/objects.ts'
 import { podState } from '../../../kube/api/readiness.ts'
 import { diagnosePods } from '../../../kube/nodes/pods-ready.ts'

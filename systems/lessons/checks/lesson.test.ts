@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { Run } from '../../../engine/play/run.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
 import type { Sandbox } from '../../sandbox.ts'
 import { concurrentChecks, type Lesson } from './lesson.ts'
 

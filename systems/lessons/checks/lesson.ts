@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import { type Check, expect } from '../../../engine/play/checks.ts'
+import { type Check, expect } from '../../../engine/play/steps/checks.ts'
 import type { Json } from '../../../engine/report/events.ts'
 import { type KindRef, type Pod, showRef } from '../../../kube/api/objects.ts'
 import { podReadiness } from '../../../kube/api/readiness.ts'

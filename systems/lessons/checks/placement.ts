@@ -1,4 +1,4 @@
-import { expect } from '../../../engine/play/checks.ts'
+import { expect } from '../../../engine/play/steps/checks.ts'
 import type { Json } from '../../../engine/report/events.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { conditionOf, type Pod } from '../../../kube/api/objects.ts'

@@ -1,4 +1,4 @@
-import { expect } from '../../../engine/play/checks.ts'
+import { expect } from '../../../engine/play/steps/checks.ts'
 import {
   type PersistentVolume,
   type PersistentVolumeClaim,

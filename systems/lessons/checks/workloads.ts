@@ -1,4 +1,4 @@
-import { expect } from '../../../engine/play/checks.ts'
+import { expect } from '../../../engine/play/steps/checks.ts'
 import { type Pod, refOf } from '../../../kube/api/objects.ts'
 import { podReadiness } from '../../../kube/api/readiness.ts'
 import { formatSeconds, kinds, type Lesson, namespace, nodesOf, oncePerSandbox, specOf, untilPods } from './lesson.ts'

@@ -1,4 +1,4 @@
-import { defineRole } from '../../../engine/play/role.ts'
+import { defineRole } from '../../../engine/play/roles/role.ts'
 import { aptPackages } from '../../../engine/resources/apt-packages.ts'
 
 /** One small package, so that apt has something to do. */

@@ -4,9 +4,9 @@ import { once } from 'node:events'
 import { createServer, request as forward } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
-import { cacheFolder } from '../../../engine/play/folders.ts'
 import { notYet, pollUntil } from '../../../engine/process/poll.ts'
 import { sh } from '../../../engine/shell/sh.ts'
+import { cacheFolder } from '../../../engine/state/folders.ts'
 import { type Files, write } from '../../../engine/testing/files.ts'
 import { RegistryClient } from '../../../kube/registry/client.ts'
 import { type Image, readImage } from '../../../kube/registry/oci-layout.ts'
@@ -78,7 +78,7 @@ CMD ["flask", "run", "--host", "0.0.0.0"]
 
 const buildScript = `
 import { execFileSync } from 'node:child_process'
-import { cacheFolder } from './engine/play/folders.ts'
+import { cacheFolder } from './engine/state/folders.ts'
 import { withBuiltImage } from './kube/images/build.ts'
 import { buildContext } from './kube/images/context.ts'
 const [, folder, name, mirror] = process.argv

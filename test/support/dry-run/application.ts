@@ -2,7 +2,7 @@
 import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { makeKey } from '../../../engine/connection/testing/keys.ts'
-import { defineRole } from '../../../engine/play/role.ts'
+import { defineRole } from '../../../engine/play/roles/role.ts'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import type { AnyResource } from '../../../engine/resource/resource.ts'
 import { resources as r } from '../../../engine/resources/catalogue.ts'

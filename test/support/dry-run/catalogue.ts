@@ -1,4 +1,4 @@
-import { defineRole } from '../../../engine/play/role.ts'
+import { defineRole } from '../../../engine/play/roles/role.ts'
 import { group, user } from '../../../engine/resources/accounts.ts'
 import { command } from '../../../engine/resources/command.ts'
 import { directory, symlink } from '../../../engine/resources/directory.ts'

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { cacheFolder } from '../../../engine/play/folders.ts'
+import { cacheFolder } from '../../../engine/state/folders.ts'
 import type { AptOrigin, Source } from '../../../kube/source.ts'
 import { apt, aptKeys, aptPaths, publicKeyFile, type Vendor } from '../../../mirror/apt.ts'
 import { folderOf } from '../../../mirror/step-key.ts'

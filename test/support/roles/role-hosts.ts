@@ -1,5 +1,5 @@
 import { beforeAll } from 'vitest'
-import type { AnyRole } from '../../../engine/play/role.ts'
+import type { AnyRole } from '../../../engine/play/roles/role.ts'
 import type { ProviderPlan } from '../../../engine/provider/provider.ts'
 import { openRegistryIdentity } from '../../../kube/registry/identity.ts'
 import { base } from '../../../roles/base/role.ts'

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { cacheFolder } from '../../../engine/play/folders.ts'
+import { cacheFolder } from '../../../engine/state/folders.ts'
 import { say } from '../log.ts'
 
 /** Version in Ubuntu 26.04. */

@@ -3,7 +3,7 @@
 import { appendFileSync, existsSync, mkdirSync, realpathSync, rmSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import { AndamioError, usageError } from '../../../../engine/errors.ts'
-import { lockLab } from '../../../../engine/play/lab-lock.ts'
+import { lockLab } from '../../../../engine/play/locks/lab-lock.ts'
 import type { Failure } from '../../../../engine/report/events.ts'
 import { counted, duration, truncateList } from '../../../../engine/report/text.ts'
 import { readJson } from '../../../../engine/state/atomic.ts'

@@ -4,10 +4,10 @@ import { appendFileSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { cacheFolder } from '../../../../engine/play/folders.ts'
 import { runProgram } from '../../../../engine/process/run.ts'
 import type { Event, Failure } from '../../../../engine/report/events.ts'
 import { printable } from '../../../../engine/report/text.ts'
+import { cacheFolder } from '../../../../engine/state/folders.ts'
 import { listNetworkVariables } from '../../../../kube/manifest/read/submission.ts'
 
 export interface CommandOptions {

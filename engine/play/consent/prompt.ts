@@ -1,0 +1,65 @@
+import { channel } from 'node:diagnostics_channel'
+import { createInterface } from 'node:readline/promises'
+import { Writable } from 'node:stream'
+import { exitCode, usageError } from '../../errors.ts'
+import { wrap } from '../../report/text.ts'
+import { RunStopped } from '../ending/stop.ts'
+
+/** Tells the terminal reporter whether a prompt is open, so that it does not paint over it. */
+const prompting = channel('andamio:prompt')
+
+/** Discards the echo of readline. */
+const nullStream = (): Writable => new Writable({ write: (_chunk, _encoding, done) => done() })
+
+/**
+ * Reads one line from the terminal. Meanwhile the terminal sends no signals: Ctrl-C arrives as a key, and Ctrl-D ends
+ * the input. Both are passed to the run as an interrupt. Throws `RunStopped`, exit 130.
+ */
+export async function promptFor(question: string, { echo }: { echo: boolean }, signal: AbortSignal): Promise<string> {
+  prompting.publish(true)
+  const output = echo ? process.stderr : nullStream()
+  const terminal = createInterface({ input: process.stdin, output, terminal: true })
+  // Print the question only after readline has the terminal; an earlier Ctrl-D would be lost.
+  if (!echo) process.stderr.write(question)
+  let answered = false
+  try {
+    const closed = new Promise<never>((_, reject) => {
+      terminal.once('close', () => {
+        if (!answered && !signal.aborted) process.emit('SIGINT')
+        reject(new RunStopped(exitCode.interrupted))
+      })
+      signal.addEventListener('abort', () => terminal.close(), { once: true })
+      if (signal.aborted) terminal.close()
+    })
+    closed.catch(() => undefined)
+    const typed = terminal.question(question).catch(() => closed)
+    const answer = await Promise.race([typed, closed])
+    answered = true
+    return answer
+  } finally {
+    terminal.close()
+    prompting.publish(false)
+  }
+}
+
+/** Asks a question on the terminal. Throws `cannot-ask` without a terminal, and `RunStopped` on an interrupt. */
+export async function promptUser(question: string, signal: AbortSignal): Promise<string> {
+  if (!process.stdin.isTTY) {
+    throw usageError({
+      code: 'cannot-ask',
+      message: 'This needs an answer, but there is no terminal',
+      cause: question.split('\n')[0] ?? '',
+      next: 'Give --yes.',
+    })
+  }
+  const { isTTY, columns } = process.stderr
+  return promptFor(isTTY ? wrapQuestion(question, columns || 80) : question, { echo: true }, signal)
+}
+
+/** The items of a list get a hanging indent. */
+function wrapQuestion(question: string, columns: number): string {
+  const wrapLine = (line: string): string => wrap(line, columns - 2).join(line.startsWith(' ') ? '\n  ' : '\n')
+  return `${question.trimEnd().split('\n').map(wrapLine).join('\n')} `
+}
+
+export const isYes = (answer: string): boolean => /^y(es)?$/i.test(answer.trim())

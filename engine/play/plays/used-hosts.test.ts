@@ -1,0 +1,295 @@
+/** Roles on hosts with a history: what they do not declare stays, or `--check` says that it cannot. */
+import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest'
+import type { ResourceList } from '../../resource/resource.ts'
+import { resources as r } from '../../resources/catalogue.ts'
+import { sha256 } from '../../resources/content.ts'
+import { usePrivateRoot } from '../../resources/testing/private-root.ts'
+import { Secret } from '../../shell/secret.ts'
+import { whyNotReadOnly } from '../../shell/testing/read-only.ts'
+import { suiteNeeds } from '../../testing/needs.ts'
+import { useStateHome } from '../../testing/scratch.ts'
+import { defineRole } from '../roles/role.ts'
+import { runRole } from '../testing/run-role.ts'
+
+suiteNeeds('setfacl', 'setfattr', 'chattr', 'curl', 'git')
+const root = usePrivateRoot()
+useStateHome()
+beforeEach(() => root().sh('rm -rf /var/lib/andamio; mount -t tmpfs -o size=8m,mode=755 none /srv'))
+afterEach(() => root().sh('umount -R /srv'))
+
+const path = '/srv/f'
+const edits = [{ line: 'b' }]
+const sh = (script: string) => root().sh(`cd /srv; ${script}`)
+const run = (...list: ResourceList) => runRole(root().connection, () => list)
+const check = (...list: ResourceList) => runRole(root().connection, () => list, { check: true, diff: true })
+const diffOf = async (...list: ResourceList) => JSON.stringify((await check(...list)).events)
+const roleLine = /used-hosts\.test\.ts:\d+/
+
+/** Checks, runs and runs again. Returns the warnings, which the check must have predicted. */
+async function converge(...list: ResourceList): Promise<string> {
+  const [predicted, actual, again] = [await check(...list), await run(...list), await run(...list)]
+  expect(predicted.failure ?? actual.failure).toBeUndefined()
+  expect(actual.outcomes).toBe(predicted.outcomes.replaceAll('would-change', 'changed'))
+  expect(actual.warnings).toEqual(predicted.warnings)
+  expect(again).toMatchObject({ outcomes: expect.stringMatching(/^(ok ?)+$/), roundTrips: 1 })
+  return actual.warnings.join('\n')
+}
+
+/** Returns the code with which the check and the run both refuse, at the line of the role. */
+async function refusal(...list: ResourceList): Promise<string | undefined> {
+  const [{ failure }, actual] = [await check(...list), await run(...list)]
+  expect(actual.failure).toEqual(failure)
+  expect(failure?.place).toMatch(roleLine)
+  return failure?.code
+}
+
+describe('--diff', () => {
+  it.each(['chmod 640 f', 'chmod 750 .'])('shows no existing text after %s, unless asked', async script => {
+    await sh(`echo password=hunter2 >f; ${script}`)
+    expect(await diffOf(r.editFile({ path, edits }))).not.toContain('hunter2')
+    expect(await diffOf(r.file({ path, content: '' }))).not.toContain('hunter2')
+    expect(await diffOf(r.editFile({ path, edits, showDiff: true }))).toContain('hunter2')
+  })
+
+  // This process does not mask a mixed secret, so it is like one of an earlier run.
+  const line = new Secret('token=swordfish', { mixed: true })
+  it.each([
+    ['a file', '', () => r.file({ path, content: line })],
+    ['an edit', 'touch f', () => r.editFile({ path, edits: [{ line }] })],
+    ['a copy', '', () => [r.file({ path: '/srv/g', content: line }), r.copy({ from: '/srv/g', path })]],
+    ['a link', 'touch f; ln -s f g', () => r.file({ path: '/srv/g', content: line, follow: true })],
+    ['an earlier release', 'printf token=swordfish >f', () => r.file({ path, content: line })],
+  ])('never shows a secret that came by %s, nor its hash', async (_, script, declare) => {
+    await sh(script)
+    await converge(declare())
+    const hash = await sh('grep -q swordfish f; sha256sum f | cut -c -64')
+    for (const later of [r.editFile({ path, edits, showDiff: true }), r.file({ path, content: '', showDiff: true })])
+      expect(await diffOf(later)).not.toMatch(new RegExp(`swordfish|${hash}`))
+  })
+})
+
+it.each([
+  ['an edit', () => r.editFile({ path, edits })],
+  ['an edit in place', () => r.editFile({ path, edits, inPlace: true })],
+  ['a file', () => r.file({ path, content: 'b', preserve: true })],
+  ['a large file', () => r.file({ path, content: 'b'.repeat(2e6), preserve: true })],
+  ['a copy', () => r.copy({ path, from: '/etc/passwd', preserve: true })],
+])('%s keeps the ACL, extended attributes, mode and owner', async (_, declare) => {
+  const attributes = 'getfacl f; getfattr -dm - f; ls -A'
+  const before = await sh(`echo a >f; chown 12:34 f; chmod 600 f; setfacl -m u:nobody:rw f
+setfattr -n trusted.k -v v f; setfacl -dm u:daemon:r .; ${attributes}`)
+  expect(await converge(declare())).toBe('')
+  expect(await sh(`grep -q b f; ${attributes}`)).toBe(before)
+})
+
+it('a file that an archive replaces keeps its ACL, and gets the mode of the archive', async () => {
+  const sum = await sh(
+    'echo b >f; chmod 750 f; tar -cf a.tar f; echo a >f; setfacl -m u:nobody:r,o:r f; sha256sum a.tar',
+  )
+  await converge(r.archive({ path: '/srv', url: 'file:///srv/a.tar', sha256: sum.slice(0, 64) }))
+  expect(await sh('cat f; stat -c %a f; getfacl f | grep nobody')).toBe('b\n750\nuser:nobody:r--')
+})
+
+it('sets a key in the section that is named, and refuses one that appears twice', async () => {
+  await sh("printf '[a]\\nport=1\\n[b]\\nport=2\\n[b]\\n' >f")
+  await converge(r.editFile({ path, edits: [{ section: 'a', key: 'port', value: 9 }] }))
+  expect(await refusal(r.editFile({ path, edits: [{ section: 'b', key: 'port', value: 9 }] }))).toBe('edit-refused')
+  expect(await sh('cat f')).toBe('[a]\nport=9\n[b]\nport=2\n[b]')
+})
+
+it('warns if a default mode widens access, also within one upload', async () => {
+  await sh('mkdir -m 2700 d; touch f g; chmod 600 f g')
+  const declared = r.file({ path: '/srv/g', content: '', mode: '0644' })
+  const warnings = await converge(r.directory({ path: '/srv/d' }), r.file({ path, content: 'n' }), declared)
+  expect(warnings).toMatch(/^.*test.ts:\d+.*2700 -> 0755.*\n.*\/srv\/f .*0600 -> 0644.*$/)
+  expect(await sh('stat -c %a d f')).toBe('755\n644')
+})
+
+describe('accounts', () => {
+  it('uses a group that exists, and accepts a dot in a name', async () => {
+    await sh('groupadd team')
+    await converge(
+      r.user({ name: 'team' }),
+      r.user({ name: 'john.doe' }),
+      r.file({ path, content: '', owner: 'john.doe' }),
+    )
+    expect(await sh('id -gn team; stat -c %U:%G f')).toBe('team\njohn.doe:john.doe')
+  })
+
+  it('warns if its name puts a new user into a system group', async () => {
+    await sh('groupadd --system wardens')
+    expect(await converge(r.user({ name: 'wardens' }))).toContain('rights of the system group wardens')
+  })
+
+  it("takes an owner's primary group if none has its name", async () => {
+    await sh('useradd -N -g users bob; touch g')
+    const owner = 'bob'
+    await converge(
+      r.directory({ path: '/srv/d', owner }),
+      r.file({ path, content: 'x', owner }),
+      r.permissions({ path: '/srv/g', owner }),
+    )
+    expect(await sh('stat -c %U:%G d f g | uniq')).toBe('bob:users')
+    expect(await refusal(r.file({ path, content: 'x', owner: 'bob:bob' }))).toBe('prerequisite-missing')
+    await converge(r.user({ name: 'eva', group: 'users' }), r.file({ path, content: 'x', owner: 'eva' }))
+  })
+
+  it('refuses a number that is taken, and the removal of a primary group', async () => {
+    for (const resource of [r.user({ name: 'new', uid: 1 }), r.group({ name: 'new', gid: 1 }), r.groupAbsent('daemon')])
+      expect(await refusal(resource)).toBe('account-conflict')
+  })
+})
+
+describe('links and mounts', () => {
+  it.each([
+    ['ln f g', 'has 2 hard links'],
+    ['touch g; mount --bind f g', 'is bind-mounted at /srv/g'],
+  ])('after %s, writes both in place, or warns', async (script, warning) => {
+    await sh(`echo a >f; ${script}`)
+    expect(await converge(r.editFile({ path, edits, inPlace: true, backup: true }))).toBe('')
+    expect(await converge(r.editFile({ path, edits: [{ line: 'c' }] }))).toContain(warning)
+    expect(await sh('cat g f~')).toBe('a\nb\na')
+  })
+
+  it('writes to a mount point only in place', async () => {
+    await sh('echo long >g; touch f; mount --bind g f')
+    expect(await refusal(r.editFile({ path, edits }))).toBe('path-mounted')
+    await converge(r.file({ path, content: 'b', inPlace: true }))
+    expect(await sh('cat g')).toBe('b')
+  })
+
+  it('follows a link when asked, unless it leads nowhere', async () => {
+    await sh('mkdir d; ln -s d l; echo a >g; ln -s g f')
+    await converge(
+      r.editFile({ path, edits, follow: true }),
+      r.directory({ path: '/srv/l', mode: '0700', follow: true }),
+    )
+    expect(await sh('readlink f l; cat g; stat -c %a d; rm g')).toBe('g\nd\na\nb\n700')
+    expect(await refusal(r.file({ path, content: '', follow: true }))).toBe('prerequisite-missing')
+  })
+
+  it('does not turn a link to a private file into a public file with preserve', async () => {
+    await sh('echo a >g; chmod 600 g; ln -s g f')
+    const options = { path, content: 'b', preserve: true }
+    expect(await refusal(r.directory({ path: '/srv/first' }), r.file(options))).toBe('path-occupied')
+    await converge(r.file({ ...options, follow: true }))
+    expect(await sh('stat -Lc %a f')).toBe('600')
+  })
+
+  it("updates a user's checkout behind their link to a shared folder", async () => {
+    await sh(`git init -q origin; git -C origin -c user.name=lab -c user.email=lab@example.org commit -qm 1 --allow-empty
+git clone -q origin shared/code; git -C shared/code remote set-url origin /moved; ln -s shared l
+chown -hR daemon origin shared/code l`)
+    const options = { repository: '/srv/origin', user: 'daemon' }
+    await converge(r.gitCheckout({ ...options, path: '/srv/l/code' }))
+    expect(await refusal(r.gitCheckout({ ...options, path: '/srv/l/new' }))).toBe('link-untrusted')
+  })
+
+  const below = '/srv/l/f'
+  it.each([
+    () => [r.directory({ path: '/srv/first' }), r.file({ path: below, content: '' })],
+    () => r.file({ path: '/srv/of-root/f', content: '' }),
+    () => r.editFile({ path: below, edits }),
+    () => r.editFile({ path, edits, follow: true }),
+    () => r.directory({ path: '/srv/l/new/deep' }),
+    () => r.permissions({ path: below, owner: 'daemon' }),
+    () => r.fileAbsent(below),
+    () => r.directoryAbsent('/srv/l/sub'),
+    () => r.archive({ path: '/srv/l', url: 'file:///srv/a.tar', sha256: sha256('') }),
+  ])("does not follow a user's link to what is not theirs: %#", async declare => {
+    const listing = 'ls -lR --full-time d'
+    const before = await sh(
+      `mkdir -p d/sub; echo a >d/f; ln -s d l; ln -s d/f f; chown -h nobody l f; ln -s l of-root; ${listing}`,
+    )
+    expect(await refusal(declare())).toBe('link-untrusted')
+    expect(await sh(listing)).toBe(before)
+  })
+
+  it("unpacks through a user's link only to their own folder", async () => {
+    const sum = await sh(
+      'mkdir l d; touch l/f; tar -cf a.tar l; rm -r l; ln -s d l; chown -h nobody l; sha256sum a.tar',
+    )
+    const archive = r.archive({ path: '/srv', url: 'file:///srv/a.tar', sha256: sum.slice(0, 64) })
+    expect((await run(archive)).failure?.cause).toContain('belongs to nobody')
+    expect(await sh('ls d; chown nobody d')).toBe('')
+    await converge(archive, r.file({ path: '/srv/l/g', content: '' }))
+  })
+})
+
+it.each(['chattr +i f', 'chattr +a f', 'chattr +i .', 'mount -o remount,ro /srv'])('refuses after %s', async script => {
+  await sh(`echo a >f; ${script}`)
+  for (const resource of [r.editFile({ path, edits }), r.file({ path, content: '' }), r.fileAbsent(path)])
+    expect(await refusal(resource)).toBe('path-read-only')
+  expect(await sh('ls -A; cat f')).toBe('f\na')
+})
+
+it('lets an earlier command unlock a file', async () => {
+  await sh('echo a >f; chattr +i f')
+  await converge(r.command({ id: 'unlock', run: `chattr -i ${path}`, freshAfter: [] }), r.editFile({ path, edits }))
+})
+
+it.each([
+  [false, 9e6],
+  [true, 5e6],
+])('keeps the file if the disk fills up (in place: %s)', async (inPlace, size) => {
+  await sh('echo a >f; chmod 600 f')
+  const { failure } = await run(r.file({ path, content: 'b'.repeat(size), inPlace }))
+  expect(failure?.place).toMatch(roleLine)
+  expect(String(failure?.stderr)).toContain('No space left')
+  expect(await sh('ls -A; cat f; stat -c %a f')).toBe('f\na\n600')
+})
+
+it('keeps a copy if a write in place fails and cannot be undone', async ({ onTestFinished }) => {
+  onTestFinished(async () => void (await sh('rm /usr/local/sbin/truncate')))
+  await sh('echo a >f; ln -s /bin/false /usr/local/sbin/truncate')
+  const { failure } = await run(r.file({ path, content: 'longer', inPlace: true }))
+  expect(String(failure?.stderr)).toContain(await sh('grep -lx a /srv/.andamio-*/old'))
+})
+
+it('lists the purge of what a removed package has left as a loss', () => {
+  const state = { postgresql: { version: '15', held: false, status: 'config-files' } }
+  const [change] = r.aptPackagesAbsent(['postgresql']).diff({ is: 'present', state }, { change: () => false })
+  expect(change?.loses).toMatchObject([{ what: 'the configuration and data of postgresql' }])
+})
+
+it('warns of a file that cron ignores', async () => {
+  await sh('mkdir -p /etc/cron.d')
+  expect(await converge(r.file({ path: '/etc/cron.d/a.b', content: '* * * * * root true' }))).toMatch(
+    /its name.*newline/,
+  )
+})
+
+it('keeps the bytes of another encoding, and does not guess it', async () => {
+  await sh("printf 'caf\\351\\n' >f")
+  await converge(r.editFile({ path, edits }))
+  expect(await refusal(r.editFile({ path, edits: [{ line: 'ñ' }] }))).toBe('edit-refused')
+  expect(await refusal(r.editFile({ path, edits: [{ remove: /contraseña/ }] }))).toBe('edit-refused')
+  expect(await refusal(r.editFile({ path, edits: [{ line: '€' }], encoding: 'latin1' }))).toBe('edit-refused')
+  await converge(r.editFile({ path, edits: [{ line: 'ñ' }], encoding: 'latin1' }))
+  expect(atob(await sh('base64 f'))).toBe('café\nb\nñ\n')
+})
+
+it('counts a failed attempt as ignored, and not as changed', async () => {
+  await sh("printf '\\0' >f")
+  for (const how of [check, run]) {
+    const { events } = await how(r.attempt([r.editFile({ path, edits })]))
+    expect(events.at(-1)).toMatchObject({ exit: 0, hosts: { a: { changed: 0, ignored: 1 } } })
+  }
+})
+
+it('accepts interfaces in vars', () => {
+  interface Person {
+    name: string
+  }
+  const role = defineRole({ name: 'own', summary: '', vars: { people: [] as Person[] }, resources: () => [] })
+  expectTypeOf<Parameters<typeof role.resources>[0]['people']>().toEqualTypeOf<Person[]>()
+})
+
+it('only reads when it probes', () => {
+  for (const { probe } of [
+    r.editFile({ path, edits, follow: true, owner: 'bob' }),
+    r.aptPackages(['mawk']),
+    r.systemdUnit({ name: 'a' }),
+  ])
+    expect(probe.of === 'host' && whyNotReadOnly('sh -s', probe.script(probe.keys))).toBeUndefined()
+})

@@ -1,0 +1,118 @@
+/** Finds and imports a role that an inventory or a command line names. Its code runs with the user's privileges. */
+import { spawnSync } from 'node:child_process'
+import { existsSync, statSync } from 'node:fs'
+import { createRequire, register as registerHooks } from 'node:module'
+import { dirname, join, resolve } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { AndamioError, usageError } from '../../errors.ts'
+import { inStrictMode } from '../../shell/placeholder.ts'
+import { expandHome } from '../../state/home.ts'
+import { playbookFailure, rolePackages } from '../ending/playbook-error.ts'
+import { type AnyRole, isDefinedRole } from './role.ts'
+
+const mainFiles = ['role.mjs', 'role.js', 'role.mts', 'role.ts']
+
+/**
+ * Loads a file, a folder with a main file, or an npm package, relative to `folder`. The role runs in strict mode
+ * (shell/placeholder.ts). Throws `role-invalid` (exit 64) at `place`, or at the faulty line of the role.
+ */
+export async function loadRole(
+  name: string,
+  folder: string,
+  place: string,
+): Promise<{ readonly role: AnyRole; readonly file: string }> {
+  const invalid = (cause: string, next: string, at = place) =>
+    usageError({ code: 'role-invalid', message: `The role ${name} cannot be loaded`, place: at, cause, next })
+  const path = resolve(folder, expandHome(name))
+  const file = findFile(path) ?? findPackage(name, folder)
+  if (file === undefined && isAnsibleRole(path))
+    throw invalid(
+      'it is an Ansible role',
+      'Rewrite it (docs/guides/from-ansible.md), or run it with ansible-playbook on the inventory of `ssh-config --ansible`.',
+    )
+  if (file === undefined)
+    throw invalid(
+      `relative to ${folder}, it is not a file, a folder with ${mainFiles.join(' or ')}, or an installed package`,
+      'Correct the path, or install the package.',
+    )
+  if (/\.m?ts$/.test(file)) await enableTypeScript()
+  const { default: role } = await import(pathToFileURL(file).href).catch((error: NodeJS.ErrnoException) => {
+    if (error instanceof AndamioError) throw error
+    const line = error instanceof SyntaxError ? syntaxErrorLine(file) : playbookFailure(error)?.place
+    throw invalid(error.message, adviceFor(error), line)
+  })
+  if (!isDefinedRole(role) || typeof role.name !== 'string' || typeof role.resources !== 'function')
+    throw invalid(
+      'its default export is not a role of this installation of andamio',
+      'Write export default defineRole({ name, resources }). A package must have andamio as a peer dependency.\n' +
+        "If the role's project has andamio installed, use that one: in its folder, type npx andamio.",
+    )
+  return {
+    file,
+    role: {
+      ...role,
+      sources: (vars, view) => inStrictMode(() => role.sources?.(vars, view) ?? []),
+      resources: (vars, view) => inStrictMode(() => role.resources(vars, view)),
+    },
+  }
+}
+
+function findFile(path: string): string | undefined {
+  if (!existsSync(path)) return undefined
+  return statSync(path).isDirectory() ? mainFiles.map(name => join(path, name)).find(file => existsSync(file)) : path
+}
+
+const isAnsibleRole = (path: string): boolean =>
+  ['main.yml', 'main.yaml'].some(name => existsSync(join(path, 'tasks', name)))
+
+function findPackage(name: string, folder: string): string | undefined {
+  if (/^[./~]/.test(name)) return undefined
+  let file: string | undefined
+  try {
+    file = createRequire(join(folder, 'package.json')).resolve(name)
+  } catch {
+    // A package may export for `import` only.
+    file = resolveImport(name, folder)
+  }
+  if (file !== undefined) rolePackages.add(dirname(file))
+  return file
+}
+
+/** Node resolves an import only relative to the importing module, so this starts a process in `folder`. */
+function resolveImport(name: string, folder: string): string | undefined {
+  const args = ['--input-type=module', '--eval', `process.stdout.write(import.meta.resolve(${JSON.stringify(name)}))`]
+  const { stdout } = spawnSync(process.execPath, args, { cwd: folder, encoding: 'utf8' })
+  return stdout.startsWith('file:') ? fileURLToPath(stdout) : undefined
+}
+
+/** `npm init` makes a CommonJS project, in which a `.ts` file could not import andamio. */
+const asModuleHook = `export async function resolve(specifier, context, next) {
+  const found = await next(specifier, context)
+  return found.url.endsWith('.ts') && !found.url.includes('/node_modules/') ? { ...found, format: 'module' } : found
+}`
+
+let hasTypeScript = false
+
+async function enableTypeScript(): Promise<void> {
+  if (hasTypeScript) return
+  // Resolved at run time, because tsx loads its own files and so cannot be a part of the bundle.
+  const api = resolveImport('tsx/esm/api', dirname(fileURLToPath(import.meta.url)))
+  const { register } = await import(pathToFileURL(api ?? 'tsx').href)
+  register()
+  registerHooks(`data:text/javascript,${encodeURIComponent(asModuleHook)}`)
+  hasTypeScript = true
+}
+
+/** Node reports the line of a syntax error only if the file is its entry point. */
+function syntaxErrorLine(file: string): string | undefined {
+  const { stderr } = spawnSync(process.execPath, ['--check', file], { encoding: 'utf8' })
+  return file.endsWith('js') ? /^(?:file:\/\/)?(\/.+:\d+)$/m.exec(stderr)?.[1] : undefined
+}
+
+function adviceFor({ code = '', message }: NodeJS.ErrnoException): string {
+  if (/Cannot find package 'andamio'/.test(message))
+    return 'Install andamio in the project that has the role (docs/guides/package.md). There, type npx andamio.'
+  if (code.startsWith('ERR_REQUIRE') || /outside a module|"cjs" output/.test(message))
+    return 'Name the file .mjs or .mts, or set "type": "module" in package.json.'
+  return 'Fix the role, then run the same command again.'
+}
