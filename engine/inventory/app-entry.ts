@@ -14,6 +14,8 @@ export interface AppEntry {
   readonly valuesFiles?: readonly string[] | undefined
   readonly namespace?: string | undefined
   readonly images?: Readonly<Record<string, ImageEntry | ArchiveEntry>> | undefined
+  /** Commands that run on this machine, in order, before the images are built. */
+  readonly prebuild?: readonly PrebuildEntry[] | undefined
   /** Images that are not built, even if the folder has a Dockerfile for them. */
   readonly pull?: readonly string[] | undefined
   readonly requires?: readonly string[] | undefined
@@ -32,6 +34,18 @@ export interface DataEntry {
   readonly files?: readonly string[] | Readonly<Record<string, string>> | undefined
   readonly namespace?: string | undefined
   readonly type?: string | undefined
+}
+
+/** A command such as `go build`. Its paths are relative to the inventory. */
+export interface PrebuildEntry {
+  /** A script for bash. */
+  readonly run: string
+  /** Defaults to the app's `folder`, or else to the folder of the inventory. */
+  readonly cwd?: string | undefined
+  /** The files and folders that it reads. */
+  readonly sources: readonly string[]
+  /** The files and folders that it writes. */
+  readonly creates: readonly string[]
 }
 
 export interface ImageEntry {

@@ -33,6 +33,13 @@ const image = withShorthand(
     .transform(entry => entry as ImageEntry | ArchiveEntry),
 )
 
+const command = strictObject('a command, as { run, sources, creates }', {
+  run: text('a command, such as go build'),
+  cwd: path.optional(),
+  sources: paths,
+  creates: paths,
+})
+
 const label = 'a name of lower-case letters, digits and dashes'
 const namespace = z.string({ error: label }).regex(/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/, { error: label })
 
@@ -61,6 +68,7 @@ const app = strictObject('a folder, or { manifests, images, ... }', {
   valuesFiles: paths.optional(),
   namespace: namespace.optional(),
   images: z.record(z.string(), image, { error: 'images, each as `name: build context`' }).optional(),
+  prebuild: listOf('commands, each as `- run: COMMAND`', command).optional(),
   pull: listOf('image names', text('an image name')).optional(),
   requires: listOf('systems or apps', text('a name')).optional(),
   secrets: dataEntries({ ...dataFields, type: text('the type of a Secret').optional() }).optional(),
