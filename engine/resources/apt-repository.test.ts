@@ -28,7 +28,7 @@ test('lists are named as apt itself names them', () => {
     stdio: ['ignore', 'pipe', 'ignore'],
   })
   const named = [...output.matchAll(/ (\S+)InRelease /g)].map(([, name]) => name)
-  expect(places.map(([uri, suite]) => listName({ name: 'x', uri, suite, components: [] })).sort()).toEqual(named.sort())
+  expect(places.map(([uri, suite]) => listName({ uri, suite })).sort()).toEqual(named.sort())
 })
 
 test('the source names its own keyring', () => {

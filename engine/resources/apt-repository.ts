@@ -1,13 +1,15 @@
 import { readFileSync } from 'node:fs'
+import { basename } from 'node:path/posix'
 import { AndamioError } from '../errors.ts'
 import type { Failure } from '../report/events.ts'
 import type { HostShell } from '../resource/host-shell.ts'
 import { type Eventual, known, Late } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
-import { present, type Resource } from '../resource/resource.ts'
+import { type Declarer, present, type Ref, type Resource, type WillChange } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { aptUpdate, fetchLists } from './apt-get.ts'
-import { compare, removal } from './content.ts'
+import { findConflictingOption, readSourceEntries, type SourceEntry, signersOf, sourcesScript } from './apt-sources.ts'
+import { compare, removal, sha256 } from './content.ts'
 import {
   obstaclesAt,
   partBlocker,
@@ -18,6 +20,7 @@ import {
   rootFile,
   stateOf,
 } from './file-part.ts'
+import { formatPlace, isDeclaredAbsent, mayBeEdited } from './foreign-lines.ts'
 import { checkName } from './names.ts'
 import { fingerprints, lastExpiry } from './openpgp.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
@@ -47,11 +50,17 @@ export type RepositoryState = {
   readonly pin: PathState | null
   /** Names of the releases whose lists were fetched, as files under /var/lib/apt/lists. */
   readonly lists: readonly string[]
+  /** Entries of other files that may concern it. Absent if there are none. */
+  readonly others?: readonly OtherEntry[]
 }
+
+/** `isAlone`: its file has no other repository. */
+type OtherEntry = SourceEntry & { readonly isAlone: boolean }
 
 /**
  * An apt repository that is trusted by one pinned key, with its lists fetched. The lists are removed before any change:
- * a killed run leaves a repository without lists, which the next run detects and repairs.
+ * a killed run leaves a repository without lists, which the next run detects and repairs. It is refused if
+ * another file has the same repository with options that conflict, or needs the key that it would replace.
  */
 export function aptRepository(options: AptRepositoryOptions): Resource<RepositoryState> {
   const name = checkRepository(options.name)
@@ -74,25 +83,45 @@ export function aptRepository(options: AptRepositoryOptions): Resource<Repositor
       const found = state?.[part as keyof typeof parts] ?? null
       return { file, found, changes: partChanges(part, file, found), text: partText(part, file, found) }
     })
+  const isSame = (entry: SourceEntry): boolean => listName(entry) === known(list)
+  // The address may depend on facts that arrive with this answer. It is then not the distribution's.
+  const mayBeSame = (entry: SourceEntry): boolean =>
+    known(list) === undefined ? !/\/(debian|ubuntu)\.sources$/.test(entry.file) : isSame(entry)
+  const conflicting = (state: RepositoryState | null, will: WillChange): readonly OtherEntry[] =>
+    lastingEntries(state, will).filter(entry => isSame(entry) && conflictOf(name, entry))
   return {
     kind: 'apt-repository',
     id: name,
-    probe: repositoryProbe(name),
-    diff: current => {
+    probe: repositoryProbe(name, mayBeSame),
+    probeFor: declarer => repositoryProbe(name, mayBeSame, declarer),
+    diff: (current, will) => {
       const state = current.is === 'present' ? current.state : undefined
-      const desired = { lists: list }
+      const desired = { lists: list, conflicts: [] }
       const fetched = state?.lists.find(found => found === known(list))
-      return [...files(state).flatMap(({ changes }) => changes), ...compare(desired, { lists: fetched ?? null })]
+      const found = { lists: fetched ?? null, conflicts: conflicting(stateOf(current), will).map(formatPlace) }
+      return [...files(state).flatMap(({ changes }) => changes), ...compare(desired, found)]
     },
     refuse: (current, will) => {
-      const all = files(current.is === 'present' ? current.state : undefined)
+      const state = stateOf(current)
+      const [conflict] = conflicting(state, will)
       return (
-        all.map(({ file, found }) => partBlocker(file)(present({ file: found }), will)).find(Boolean) ??
-        findExpiredKey(name, known(key))
+        files(state ?? undefined)
+          .map(({ file, found }) => partBlocker(file)(present({ file: found }), will))
+          .find(Boolean) ??
+        findExpiredKey(name, known(key)) ??
+        (conflict ? sourceConflict(name, conflict) : findKeyInUse(name, known(uri), known(key), state, will))
       )
     },
-    warnings: current =>
-      files(stateOf(current) ?? undefined).flatMap(({ file, found }) => partWarnings(file)(present({ file: found }))),
+    warnings: current => [
+      ...files(stateOf(current) ?? undefined).flatMap(({ file, found }) =>
+        partWarnings(file)(present({ file: found })),
+      ),
+      ...(stateOf(current)?.others ?? [])
+        .filter(entry => isSame(entry) && !conflictOf(name, entry) && isDuplicate(entry, components))
+        .map(
+          entry => `${formatPlace(entry)} has the apt repository ${name} too. apt warns until you remove that entry.`,
+        ),
+    ],
     texts: current => files(current.is === 'present' ? current.state : undefined).map(({ text }) => text),
     apply: async (on, current) => {
       const changed = files(current.is === 'present' ? current.state : undefined).filter(
@@ -108,6 +137,56 @@ export function aptRepository(options: AptRepositoryOptions): Resource<Repositor
 }
 
 const checkRepository = (name: string) => checkName('repository name', name, /^[a-z0-9][a-z0-9-]*$/)
+
+const conflictOf = (name: string, entry: SourceEntry): string | undefined =>
+  findConflictingOption(entry, sourcesFile(name), keyringFile(name))
+
+const usesKeyOf = (name: string, entry: SourceEntry): boolean => signersOf(entry).includes(keyringFile(name))
+
+/** An entry for source packages, or for other components, only adds to ours. */
+const isDuplicate = (entry: SourceEntry, components: readonly string[]): boolean =>
+  entry.hasBinaries && (components.length === 0 || components.some(one => entry.components.includes(one)))
+
+/** The name that `aptRepository` would have for this file. */
+const repositoryIn = (file: string): Ref => ({ kind: 'apt-repository', id: basename(file, '.sources') })
+
+/** The other entries, without those that an earlier change may remove. */
+const lastingEntries = (state: RepositoryState | null, will: WillChange): readonly OtherEntry[] =>
+  (state?.others ?? []).filter(({ file }) => !mayBeEdited(file, will) && !will.change(repositoryIn(file)))
+
+const adviseRemoval = ({ file, isAlone }: OtherEntry): string =>
+  isAlone
+    ? `On the host, run \`sudo rm ${file}\`, then run again. Installed packages stay. In a role, declare fileAbsent('${file}') first.`
+    : `On the host, remove that entry from ${file}, then run again. Installed packages stay. In a role, declare an editFile first.`
+
+const sourceConflict = (name: string, entry: OtherEntry): Failure => ({
+  code: 'declared-elsewhere',
+  message: `${formatPlace(entry)} already has the apt repository ${name}`,
+  cause: `its option ${conflictOf(name, entry)} differs from ours, and apt stops working if two entries of a repository differ`,
+  next: adviseRemoval(entry),
+})
+
+/** A key file that was there before the repository may be the only key of another server's repository. */
+function findKeyInUse(
+  name: string,
+  uri: string | undefined,
+  key: string | undefined,
+  state: RepositoryState | null,
+  will: WillChange,
+): Failure | undefined {
+  if (uri === undefined || key === undefined || state?.source) return undefined
+  if (state?.key?.sha256 === undefined || state.key.sha256 === sha256(key)) return undefined
+  const serverOf = (address: string): string | undefined => /\/\/(?:[^/]*@)?([^/]*)/.exec(address)?.[1]
+  const entry = lastingEntries(state, will).find(one => usesKeyOf(name, one) && serverOf(one.uri) !== serverOf(uri))
+  return (
+    entry && {
+      code: 'declared-elsewhere',
+      message: `${formatPlace(entry)} needs the key ${keyringFile(name)}, which the apt repository ${name} would replace`,
+      cause: `apt could then no longer verify ${entry.uri}`,
+      next: adviseRemoval(entry),
+    }
+  )
+}
 
 /** apt rejects lists that an expired key has signed, so the repository would be useless. */
 function findExpiredKey(name: string, keyring: string | undefined): Failure | undefined {
@@ -184,30 +263,62 @@ export async function replaceListsWith(on: HostShell, packages: readonly string[
   return hasReplaced
 }
 
-/** Removes a repository with its key and its pin. Its packages stay. */
+/** Removes a repository with its pin, and with its key unless another entry needs that. Its packages stay. */
 export function aptRepositoryAbsent(name: string): Resource<RepositoryState> {
   const files = [sourcesFile(checkRepository(name)), pinFile(name), keyringFile(name)]
+  const isNamesake = ({ file }: SourceEntry): boolean => basename(file) === `${name}.list`
+  const keepsKey = (entries: readonly SourceEntry[] = []): boolean => entries.some(entry => usesKeyOf(name, entry))
   return {
     kind: 'apt-repository',
     id: name,
-    probe: repositoryProbe(name),
-    diff: current =>
-      current.is === 'present' && (current.state.source || current.state.key || current.state.pin) ? removal() : [],
+    probe: repositoryProbe(name, isNamesake),
+    probeFor: declarer => repositoryProbe(name, isNamesake, declarer),
+    diff: current => {
+      const { source, pin, key, others } = stateOf(current) ?? {}
+      return source || pin || (key && !keepsKey(others)) ? removal() : []
+    },
+    warnings(current) {
+      const entry = this.site && stateOf(current)?.others?.find(isNamesake)
+      return entry ? [`${formatPlace(entry)} is not a file of aptRepository, so it stays. fileAbsent removes it.`] : []
+    },
     refuse: (current, will) => {
       const { source, pin, key } = stateOf(current) ?? {}
       const lacks = files.flatMap((path, index) => obstaclesAt(path, [source, pin, key][index] ?? null))
       return findMissingPrerequisite(`apt-repository ${name}`, lacks, will)
     },
-    apply: async on => {
+    apply: async (on, current) => {
+      const removed = keepsKey(stateOf(current)?.others) ? files.slice(0, -1) : files
       const source = await readSource(on, name)
       // Remove the package lists first: their names are derived from the sources file.
       if (source) await on.run(dropLists(listName(source)), { what: `drop the lists of ${name}` })
-      await on.run(sh`rm -f -- ${files}`, { what: `remove apt repository ${name}` })
+      await on.run(sh`rm -f -- ${removed}`, { what: `remove apt repository ${name}` })
     },
   }
 }
 
-const repositoryProbe = (name: string): HostProbe<RepositoryState> => ({
+/** Returns the entries of other files that `matter` or use this repository's key, unless a role removes their file. */
+function readOtherEntries(
+  output: string,
+  name: string,
+  matters: (entry: SourceEntry) => boolean,
+  declarer: Declarer | undefined,
+): readonly OtherEntry[] {
+  const all = readSourceEntries(output).filter(({ file }) => file !== sourcesFile(name))
+  const isRemoved = (file: string): boolean =>
+    [{ kind: 'file', id: file }, repositoryIn(file)].some(ref => isDeclaredAbsent(ref, declarer))
+  return all
+    .filter(entry => (matters(entry) || usesKeyOf(name, entry)) && !isRemoved(entry.file))
+    .map(entry => ({
+      ...entry,
+      isAlone: all.every(one => one.file !== entry.file || listName(one) === listName(entry)),
+    }))
+}
+
+const repositoryProbe = (
+  name: string,
+  matters: (entry: SourceEntry) => boolean,
+  declarer?: Declarer,
+): HostProbe<RepositoryState> => ({
   of: 'host',
   merge: 'apt-repository',
   keys: [sourcesFile(name), keyringFile(name), pinFile(name)],
@@ -215,17 +326,21 @@ const repositoryProbe = (name: string): HostProbe<RepositoryState> => ({
     [
       heading('files'),
       pathScript(paths),
+      heading('sources'),
+      sourcesScript,
       heading('lists'),
       sh`for list in /var/lib/apt/lists/*Release; do [ ! -e "$list" ] || echo "\${list##*/}"; done`,
     ].join('\n'),
   parse: output => {
     const files = section(output, 'files')
     const lists = section(output, 'lists').split('\n').filter(Boolean)
+    const others = readOtherEntries(section(output, 'sources'), name, matters, declarer)
     return present({
       source: readPath(files, sourcesFile(name)),
       key: readPath(files, keyringFile(name)),
       pin: readPath(files, pinFile(name)),
       lists: [...new Set(lists.map(list => list.replace(/(In)?Release$/, '')))],
+      ...(others.length > 0 && { others }),
     })
   },
 })
@@ -262,7 +377,7 @@ export function renderSource({ name, uri, suite, components }: AptSource): strin
 }
 
 /** Returns the name of this repository's release index under /var/lib/apt/lists, without `InRelease`. */
-export function listName({ uri, suite }: AptSource): string {
+export function listName({ uri, suite }: Pick<AptSource, 'uri' | 'suite'>): string {
   const base = uri.endsWith('/') ? uri : `${uri}/`
   const release = suite === '/' ? base : suite.endsWith('/') ? base + suite : `${base}dists/${suite}/`
   const site = release.replace(/^[a-z]+:(\/\/)?([^/@]*@)?/, '')
