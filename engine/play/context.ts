@@ -53,17 +53,20 @@ export interface RunDependencies extends Pick<RunCore, 'options' | 'lab' | 'stat
   readonly onAnswers?: OnAnswers
 }
 
-/** The part of `Run` that its helper modules use. */
+/** What all parts of a run share. */
 export interface RunCore {
   readonly options: RunOptions
   readonly lab: LabHosts
   readonly stateFolder: string
   readonly emit: Emit
   readonly signal: AbortSignal
-  readonly found: ReadonlyMap<string, Found>
   readonly lease: LabLease | undefined
   readonly heldBy: Holder | undefined
-  takesPart(host: string): boolean
+}
+
+/** The part of `Hosts` that ports and leases use. */
+export interface HostSessions {
+  readonly found: ReadonlyMap<string, Found>
   session(host: string): Promise<{ readonly connection: Connection }>
 }
 
@@ -131,5 +134,5 @@ export const adviseUp = ({ lab, heldBy }: Pick<RunCore, 'lab' | 'heldBy'>, text:
     : `${text}: ${commandFor(lab, 'up')}`
 
 /** Whether any host of the lab exists, or may exist. */
-export const hasHosts = ({ found }: Pick<RunCore, 'found'>): boolean =>
+export const hasHosts = ({ found }: Pick<HostSessions, 'found'>): boolean =>
   [...found.values()].some(({ is }) => is !== 'absent')

@@ -244,7 +244,7 @@ it('plays in order beside another play, and begins no further play after a failu
     title: 'wait',
     roles: [],
     groups: [],
-    perform: run => vi.waitFor(() => expect(run.failures.size).toBeGreaterThan(0), { timeout: 30_000 }),
+    perform: run => vi.waitFor(() => expect(run.results.failures.size).toBeGreaterThan(0), { timeout: 30_000 }),
   }
   const branches = parallel(
     inOrder(
@@ -298,7 +298,7 @@ describe('the next step', () => {
     const last: Step = {
       ...refusing(),
       async perform(run) {
-        run.isRepeatable = false
+        run.ending.isRepeatable = false
         throw refusal
       },
     }

@@ -194,7 +194,7 @@ class Execution {
       ...(onAnswers ? { onAnswers } : {}),
     })
     // Repeat the warnings at the end, where the user will see them.
-    if (exclusive && !confirm) this.#run.reminders.push(...warnings)
+    if (exclusive && !confirm) for (const text of warnings) this.#run.ending.remind(text)
     return this.#run
   }
 
@@ -204,8 +204,8 @@ class Execution {
     for (const step of steps.filter(step => step.offline)) await step.perform(run)
     const accessError = run.options.check && build ? await run.provider.assumeNewIfInaccessible?.() : undefined
     // A playbook that reports findings lists a name conflict as a finding instead.
-    if (this.#needsLab && tells !== 'findings') await run.refuseNameConflict()
-    await run.find()
+    if (this.#needsLab && tells !== 'findings') await run.hosts.refuseNameConflict()
+    await run.hosts.find()
     run.foldRule = this.#playbook.foldRuleFor?.(run)
     requireExcludedHostsRunning(run, steps)
     if (this.#locks) await located.claim?.(run.provider)
@@ -218,7 +218,7 @@ class Execution {
     const exit = this.isInterrupted ? exitCode.interrupted : exitCodeOf(run, this.#playbook)
     if (!this.#locks || exit !== exitCode.done) return exit
     located.succeeded?.()
-    if (build) recordFinishedRun(run.stateFolder, { ...build, isWhole: build.isWhole && !run.isPartial })
+    if (build) recordFinishedRun(run.stateFolder, { ...build, isWhole: build.isWhole && !run.hosts.isPartial })
     return exit
   }
 
@@ -227,7 +227,7 @@ class Execution {
     this.#watchdog.stop()
     const exit = this.#hasLostHost ? exitCode.unreachable : result
     await this.#run?.lease?.release()
-    if (failure) this.#run?.reportedFailures.push(failure)
+    if (failure) this.#run?.ending.reportedFailures.push(failure)
     this.#remind(exit)
     if (this.#run && broken.includes(exit)) await this.#playbook.adviseRecovery?.(this.#run).catch(() => undefined)
     await this.#run?.close()
@@ -244,7 +244,7 @@ class Execution {
     const stamped = redactEvent({ at: new Date().toISOString(), ...event } as Event)
     this.#inProgress.on(stamped)
     this.#watchdog.on(stamped)
-    if ('failure' in stamped && stamped.failure) this.#run?.reportedFailures.push(stamped.failure)
+    if ('failure' in stamped && stamped.failure) this.#run?.ending.reportedFailures.push(stamped.failure)
     this.#hasBegun ||= makesResumable(stamped)
     if (isChange(stamped) && this.#lock && this.#playbook.build && this.#run)
       recordUnfinishedRun(this.#run.stateFolder, this.#playbook.build)
@@ -282,7 +282,7 @@ class Execution {
     const dead = await this.#watchdog.watch(run)
     if (!dead || this.isInterrupted) return
     this.#hasLostHost = true
-    if (!run.failures.has(dead.host)) run.count(dead.host, 'unreachable')
+    if (!run.results.failures.has(dead.host)) run.results.count(dead.host, 'unreachable')
     this.#emit({ type: 'host.unreachable', ...dead })
     this.#interrupts.abort()
   }
@@ -299,22 +299,18 @@ class Execution {
     const run = this.#run
     if (!run) return
     const expiry = run.provider.expiryWarning?.()
-    const hasEndedEarly = !run.options.check && exit !== exitCode.done
-    const reminders = [
-      ...[...new Set([...run.reminders, ...(expiry ? [expiry] : [])])].map(text => ({ text })),
-      ...(hasEndedEarly ? run.earlyExitReminders.flatMap(describe => describe() ?? []) : []),
-    ]
-    for (const reminder of reminders) this.#emit({ type: 'notice', level: 'warning', ...reminder, closing: true })
+    if (expiry) run.ending.remind(expiry)
+    run.ending.emitReminders(!run.options.check && exit !== exitCode.done)
   }
 
   #reportEnd(exit: ExitCode, failure?: Failure): void {
     const { command, filesChanged } = this.#context
-    const isRepeatable = !filesChanged && this.#run?.isRepeatable !== false
+    const isRepeatable = !filesChanged && this.#run?.ending.isRepeatable !== false
     const isResumable = exit === exitCode.interrupted || (this.#hasBegun && resumable.includes(exit))
     this.#emit({
       type: 'run.end',
       exit,
-      roundTrips: this.#run?.roundTrips() ?? 0,
+      roundTrips: this.#run?.hosts.roundTrips() ?? 0,
       seconds: (performance.now() - this.#began) / 1000,
       memoryBytes: peakMemory(),
       ...(this.#run ? countsOf(this.#run) : { hosts: {} }),
@@ -345,7 +341,7 @@ const concurrentRunWarning = (holder: Holder): Parameters<Emit>[0] => {
 }
 
 function exitCodeOf(run: Run, { tells }: Playbook): ExitCode {
-  const counts = [...run.counts.values()]
+  const counts = [...run.results.counts.values()]
   if (counts.some(count => count.failed > 0)) return exitCode.failed
   if (!run.options.check || tells === 'findings') return exitCode.done
   if (counts.some(count => count.unknown > 0)) return tells === 'drift' ? exitCode.changesFound : exitCode.unknownsFound
@@ -363,7 +359,7 @@ async function endProcess(reporters: readonly Reporter[]): Promise<never> {
  * Returns the counts of a run: hosts in the inventory's order, then those no longer in it; separately, targets that are
  * not hosts.
  */
-function countsOf({ counts, apis, lab }: Run): Pick<RunEnd, 'hosts' | 'others'> {
+function countsOf({ results: { counts }, hosts: { apis }, lab }: Run): Pick<RunEnd, 'hosts' | 'others'> {
   const listed = lab.hosts.map(({ name }) => name)
   const isHost = (name: string) => listed.includes(name) || !(name === sharedTarget || apis.has(name))
   const pick = (names: readonly string[]) =>

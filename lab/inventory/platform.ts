@@ -3,6 +3,7 @@
 import { machine } from 'node:os'
 import { unlessAborted } from '../../engine/connection/failures.ts'
 import { usageError } from '../../engine/errors.ts'
+import { inventoryVarsOf } from '../../engine/play/roles/role.ts'
 import type { Run } from '../../engine/play/run/run.ts'
 import { sharedTarget } from '../../engine/play/steps/hosts.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
@@ -31,7 +32,9 @@ export async function findPlatform(run: Run): Promise<void> {
       cause,
       next: 'Use 64-bit x86 or ARM hosts with a 64-bit operating system.',
     })
-  const given = run.varsOf(sharedTarget, 'images').platform ?? run.varsOf(sharedTarget, 'manifests').platform
+  const given =
+    inventoryVarsOf(run.lab, sharedTarget, 'images').platform ??
+    inventoryVarsOf(run.lab, sharedTarget, 'manifests').platform
   if (found.length > 1 && given === undefined && !(await hasMixedCluster(run, platforms)))
     throw usageError({
       code: 'architectures-mixed',

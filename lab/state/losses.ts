@@ -33,7 +33,7 @@ export const listUserFileLosses = (run: Run, hosts?: readonly string[]): readonl
 
 /** With `--limit`, only the folders of the removed hosts go. */
 export function listLossesOfDown(run: Run, removedHosts: readonly string[]): readonly HostLoss[] {
-  if (run.isPartial) return listUserFileLosses(run, removedHosts)
+  if (run.hosts.isPartial) return listUserFileLosses(run, removedHosts)
   const declared = Object.values(stateEntries).flatMap(({ down }) => down?.(run.stateFolder) ?? [])
   return [...declared.map(lossOf), ...listUserFileLosses(run)]
 }

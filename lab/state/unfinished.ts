@@ -79,5 +79,5 @@ export function throwIfBlocked(lab: Lab, command: Command): void {
 
 export function remindOfUnfinished(run: Run, command: Command): void {
   for (const text of findUnfinished(run, 'warns', command).flatMap(({ warning }) => warning?.(run) ?? []))
-    run.remind(text)
+    run.ending.remind(text)
 }

@@ -70,7 +70,7 @@ it('names the loss and the newest backup, and takes one no for all hosts', async
 it('remembers an early answer for that loss only', async () => {
   const questions = typeAnswers('test', 'no')
   const { run, log, play, wipe } = start()
-  await run.consent([{ host: 'a', what: 'its disk', consent: 'yes' }], { byName: true })
+  await run.gate.consent([{ host: 'a', what: 'its disk', consent: 'yes' }], { byName: true })
   await play('a', wipe('yes'))
   await play('b', wipe('yes'))
   expect([questions.length, log]).toEqual([2, ['Destroying on a: its disk', 'wipe', 'not-confirmed']])
@@ -92,7 +92,7 @@ it('makes a backup on request, and asks again with what it lacks', async () => {
 
 it('neither names nor offers a backup for data that it would lack', async () => {
   const questions = typeAnswers('yes')
-  await start({}, async () => []).run.consent([{ host: 'a', what: 'an image', consent: 'yes' }], {
+  await start({}, async () => []).run.gate.consent([{ host: 'a', what: 'an image', consent: 'yes' }], {
     ignoresBackups: true,
   })
   expect(questions).toEqual([expect.not.stringMatching(/back ?up/)])

@@ -6,7 +6,7 @@ import { commandFor } from '../../inventory/command-for.ts'
 import type { Failure, HostLoss, NewestBackup } from '../../report/events.ts'
 import { joinHosts, labelLab } from '../../report/text.ts'
 import type { RunCore } from '../context.ts'
-import { reportBlocker } from '../ending/closing.ts'
+import type { Ending } from '../ending/ending.ts'
 import { isYes, promptUser } from './prompt.ts'
 
 /** The lab's backups, which the engine cannot make itself. */
@@ -34,7 +34,7 @@ export interface ConsentPrompt {
 /** While this file exists the lab is protected, whichever inventory a command is given. */
 export const protectionFile = (stateFolder: string): string => join(stateFolder, 'protected')
 
-type GatedRun = Pick<RunCore, 'options' | 'lab' | 'stateFolder' | 'emit' | 'signal'>
+type GatedRun = Pick<RunCore, 'options' | 'lab' | 'stateFolder' | 'emit' | 'signal'> & { readonly ending: Ending }
 
 /** Reports every data loss of a run before it happens, and gets the user's consent. */
 export class LossGate {
@@ -101,7 +101,7 @@ export class LossGate {
       if (!options.check) throw usageError(failure)
       // The plan lists the losses itself.
       const { cause: _, ...blocker } = failure
-      if (this.#accepted.size === 0) reportBlocker(this.#run, blocker)
+      if (this.#accepted.size === 0) this.#run.ending.reportBlocker(blocker)
     }
     const unpermitted = options.check ? [] : losses.filter(loss => !this.#isPermitted(loss))
     if (unpermitted.length === 0) return false

@@ -19,10 +19,12 @@ export class RunStopped extends Error {
  * Called after each play, which finishes on the healthy hosts: if any host failed, stops the run with the most severe
  * exit status.
  */
-export function stopIfFailed(run: RunCore & { readonly failures: ReadonlyMap<string, ExitCode> }): void {
+export function stopIfFailed(
+  run: RunCore & { readonly results: { readonly failures: ReadonlyMap<string, ExitCode> } },
+): void {
   if (run.signal.aborted) throw new RunStopped(exitCode.interrupted)
   if (run.lease?.refused) throw run.lease.refused
-  const exits = new Set(run.failures.values())
+  const exits = new Set(run.results.failures.values())
   const mostSevere = [exitCode.hostKeyRefused, exitCode.failed].find(exit => exits.has(exit))
   if (exits.size > 0) throw new RunStopped(mostSevere ?? [...exits][0] ?? exitCode.failed)
 }

@@ -30,7 +30,7 @@ export function refuseDrainOfAll(host: string, resource: AnyResource): void {
 }
 
 /** Two files fetched to the same local path would overwrite each other in every run. */
-export function refuseSharedFetch({ fetchedFrom }: Run, host: string, resource: AnyResource): void {
+export function refuseSharedFetch({ localFiles: { fetchedFrom } }: Run, host: string, resource: AnyResource): void {
   if (resource.kind !== 'fetch') return
   const source = `${host}:${resource.after?.[0]?.id}`
   const other = fetchedFrom.get(resource.id) ?? source

@@ -46,7 +46,7 @@ export class HostAroundHooks implements AroundHooks {
     const unprepared = isCondition(resource) ? [] : this.#open.filter(({ state }) => state !== 'changing')
     for (const block of unprepared) {
       block.state = 'changing'
-      this.#run.earlyExitReminders.push(() =>
+      this.#run.ending.remindIfEndedEarly(() =>
         this.#open.includes(block) ? this.#describeUnfinished(block) : undefined,
       )
       await this.#apply(block, block.surround.before)
@@ -79,12 +79,12 @@ export class HostAroundHooks implements AroundHooks {
   async #apply({ surround, first }: Block, resources: readonly AnyResource[]): Promise<void> {
     const run = this.#run
     for (const host of resources.length > 0 ? surround.on : []) {
-      await run.inTurn(`around on ${host}`, async () => {
-        if (!run.failures.has(host)) await this.#play(host, resources, first)
+      await run.hosts.inTurn(`around on ${host}`, async () => {
+        if (!run.results.failures.has(host)) await this.#play(host, resources, first)
       })
       run.signal.throwIfAborted()
       if (run.lease?.refused) throw run.lease.refused
-      if (run.failures.has(host)) throw new RunStopped(exitCode.failed)
+      if (run.results.failures.has(host)) throw new RunStopped(exitCode.failed)
     }
   }
 

@@ -48,7 +48,7 @@ class Declarations {
     const [key, definition] = [`${role}\0${id}`, JSON.stringify(wish)]
     const text = `The role ${role} has two commands with the id "${id}", so both run every time. Give each its own id.`
     const differs = (this.#definitions.get(key) ?? definition) !== definition
-    if (differs && !this.#run.reminders.includes(text)) this.#run.remind(text)
+    if (differs) this.#run.ending.remind(text)
     this.#definitions.set(key, definition)
   }
 }

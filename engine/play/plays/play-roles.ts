@@ -54,7 +54,7 @@ export async function readRoles(
 }
 
 const sourcesOf = async (run: Run, target: string, isHost: boolean): Promise<ProbeSources> => ({
-  session: api => run.api(api),
+  session: api => run.hosts.api(api),
   ...(isHost ? { host: await hostSource(run, target) } : {}),
 })
 
@@ -110,7 +110,7 @@ export async function playList(
     const readAhead = list.some(({ readsFrom }) => readsFrom) ? undefined : prefetched?.answers
     const sources = await sourcesOf(run, target, isHost)
     const consent = (changes: readonly Change[]): Promise<void> =>
-      run.consent(lossesOf(changes).map(loss => ({ host: target, ...loss })))
+      run.gate.consent(lossesOf(changes).map(loss => ({ host: target, ...loss })))
     let probedAt = performance.now()
     await convergeList(
       list,
@@ -132,7 +132,7 @@ export async function playList(
           return answers
         },
         writerFor: ({ probe }, bundle) =>
-          probe.of === 'api' ? run.apiWriter(probe.target, target) : run.hostWriter(target, bundle),
+          probe.of === 'api' ? run.hosts.apiWriter(probe.target, target) : run.hosts.writer(target, bundle),
         onExpand: (parent, children) => {
           const role = roleOf.get(parent) ?? ''
           const wanted = children.map(child => ({ role, resource: inheritBlocks(parent, child) }))
@@ -162,7 +162,7 @@ export async function playList(
           return isStale
         },
         ...(run.options.diff && { readText: texts => probeResources(texts, sources) }),
-        changed: run.changedOn(target),
+        changed: run.results.changedOn(target),
         signal: run.signal,
         surroundings: new HostAroundHooks(run, target, (host, resources, cause) => {
           const wanted = resources.map(resource => ({ resource, role: roleOf.get(cause) ?? '' }))
@@ -184,19 +184,19 @@ export async function playList(
             const text = `${[target, declaredAt(resource)].filter(Boolean).join(', ')}: ${warning}`
             run.emit({ type: 'notice', level: 'warning', text })
           }
-          run.count(target, verdict.outcome)
+          run.results.count(target, verdict.outcome)
           // This is a placeholder for resources that are not known yet, which may create or change anything.
           if (verdict.outcome === 'unknown' && (resource.kind === 'role' || resource.readsFrom))
-            run.changedOn(target).add(keyOf({ kind: 'role', id: roleOf.get(resource) ?? '' }))
+            run.results.changedOn(target).add(keyOf({ kind: 'role', id: roleOf.get(resource) ?? '' }))
           if (resource.probe.of === 'both' && verdict.changes.length > 0)
-            run.changedOn(resource.probe.api.target.name).add(keyOf(resource))
+            run.results.changedOn(resource.probe.api.target.name).add(keyOf(resource))
           run.values.record(target, resource, verdict.outcome)
           if (resource.kind === 'fetch' && run.options.check && verdict.outcome !== 'ok')
-            run.skippedFetch ??= 'this play'
-          if (ignored) run.count(target, 'ignored')
+            run.localFiles.skippedFetch ??= 'this play'
+          if (ignored) run.results.count(target, 'ignored')
           const printed = output !== undefined && run.options.verbose ? { output } : {}
           const { failure } = verdict
-          const isUnknownOnNewHost = verdict.outcome === 'unknown' && run.found.get(target)?.is === 'absent'
+          const isUnknownOnNewHost = verdict.outcome === 'unknown' && run.hosts.found.get(target)?.is === 'absent'
           const parent = parentOf.get(resource)
           const fold = folds.get(resource)
           run.emit({
@@ -227,13 +227,13 @@ export async function playList(
       target,
       isUnreachable(exit) ? undefined : culprit,
     )
-    run.failures.set(target, exit)
+    run.results.failures.set(target, exit)
     if (isUnreachable(exit)) {
-      run.count(target, 'unreachable')
+      run.results.count(target, 'unreachable')
       run.emit({ type: 'host.unreachable', host: target, failure })
       return
     }
-    run.count(target, 'failed')
+    run.results.count(target, 'failed')
     const seconds = current ? (performance.now() - current.since) / 1000 : 0
     const named = current
       ? eventFields(current.resource, roleOf.get(current.resource) ?? '')
@@ -292,12 +292,12 @@ function requirePlanned(run: Run, target: string, candidates: readonly Ref[]): v
 
 /** Returns the host's connection; in check mode, a substitute for a host that does not exist. */
 async function hostSource(run: Run, host: string): Promise<Connection | { expected: (resource: Ref) => Answer<Json> }> {
-  const found = run.found.get(host) ?? { is: 'absent' }
+  const found = run.hosts.found.get(host) ?? { is: 'absent' }
   if (run.options.check && found.is === 'absent') {
     return { expected: ({ kind, id }) => run.provider.pristine(host, kind, id) ?? unknown(`until ${host} exists`) }
   }
   if (run.options.check && found.is === 'stopped') return { expected: () => unknown(`until ${host} is started`) }
-  return (await run.session(host)).connection
+  return (await run.hosts.session(host)).connection
 }
 
 /**
@@ -314,7 +314,7 @@ async function probeAfterFirstBoot(
   const began = performance.now()
   const answers = await probeResources(resources, sources)
   if (!sources.host || 'expected' in sources.host) return answers
-  const { facts, since } = await (await run.session(target)).firstBoot
+  const { facts, since } = await (await run.hosts.session(target)).firstBoot
   if (run.options.check && facts.cloudInit.is === 'running')
     return probeResources(resources, {
       ...sources,

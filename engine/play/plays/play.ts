@@ -32,12 +32,13 @@ export function play(title: string, options: PlayOptions): Step {
     place,
     roles: roles as readonly Role<Readonly<Record<string, Var>>>[],
     groups: typeof on === 'string' ? [on] : [],
-    rolesOn: (run, target) => ((typeof on === 'string' ? run.hostsIn(on) : [on.name]).includes(target) ? roles : []),
+    rolesOn: (run, target) =>
+      (typeof on === 'string' ? run.hosts.inGroup(on) : [on.name]).includes(target) ? roles : [],
     needs: needsOf(on, roles),
     plays: [title],
     readAhead(run: Run): void {
       const isHost = typeof on === 'string'
-      const all = isHost ? run.hostsIn(on) : [on.name]
+      const all = isHost ? run.hosts.inGroup(on) : [on.name]
       const targets = all.slice(0, batchSize(serial ?? run.options.forks, 0, all.length))
       for (const target of targets) run.ahead.start(title, target, () => readRoles(run, target, isHost, roles))
     },
@@ -62,7 +63,7 @@ export function play(title: string, options: PlayOptions): Step {
         const text = `${title}: runs on no host, because ${on} is a group and the host ${on} is not in it`
         run.emit({ type: 'notice', level: 'warning', text })
       }
-      const targets = typeof on === 'string' ? run.hostsIn(on) : [on.name]
+      const targets = typeof on === 'string' ? run.hosts.inGroup(on) : [on.name]
       const sizes = [serial ?? run.options.forks].flat().map(size => batchSize(size, 0, targets.length))
       const batches = {
         serial: serial ?? undefined,
@@ -92,16 +93,16 @@ export async function playInBatches(
 ): Promise<void> {
   const rollout = new Rollout(run, targets, batches, work)
   run.values.beginPlay()
-  run.acceptLocalResults = []
+  run.localFiles.acceptLocalResults = []
   await withPlay(run, title, targets, () => rollout.play())
-  if (run.skippedFetch === 'this play') {
-    run.skippedFetch = 'earlier play'
+  if (run.localFiles.skippedFetch === 'this play') {
+    run.localFiles.skippedFetch = 'earlier play'
     run.ahead.discard()
   }
   const waiting = targets.filter(target => rollout.untouched.has(target))
   if (waiting.length > 0) {
     const text = `The play "${title}" stopped, and left ${counted(waiting.length, 'host')} untouched: ${formatNameRanges(waiting)}`
-    run.emit({ type: 'notice', level: 'warning', text, closing: true, data: { play: title, untouched: waiting } })
+    run.ending.warn(text, { data: { play: title, untouched: waiting } })
   }
   stopIfFailed(run)
   await reportOutdatedValues(run, title)
@@ -113,7 +114,7 @@ async function reportOutdatedValues(run: Run, title: string): Promise<void> {
     const text =
       `${id} of ${host} changed after the play "${title}" had read it, so other hosts have the old value. ` +
       'Run the same command again. To avoid this, change the value in an earlier play, or list its role in `after`.'
-    run.emit({ type: 'notice', level: 'warning', text, closing: true })
+    run.ending.warn(text)
   }
 }
 
@@ -196,7 +197,7 @@ export const readingAhead = (...steps: readonly StepOrList[]): readonly Step[] =
   defineStep({
     title: 'Read ahead',
     async perform(run: Run): Promise<void> {
-      if (!run.isPartial) inOrder(...steps).readAhead?.(run)
+      if (!run.hosts.isPartial) inOrder(...steps).readAhead?.(run)
     },
   }),
   ...steps.flat(),

@@ -45,7 +45,7 @@ export const playAssigned = (title: string, assignments: readonly Assignment[], 
     const plays = isOneList ? [{ title, entries: selected }] : split
     const remaining = [...plays]
     const otherStage = all.filter(entry => isSelected(run, entry) && !assignments.includes(entry))
-    run.earlyExitReminders.push(() => describeUnstarted(run, remaining))
+    run.ending.remindIfEndedEarly(() => describeUnstarted(run, remaining))
     for (const play of plays) {
       remaining.shift()
       await performPlay(run, play, { later: remaining.flatMap(({ entries }) => entries), otherStage, all })
@@ -239,7 +239,7 @@ function describeUnstarted(run: Run, plays: readonly Play[]): { readonly text: s
 
 const hostsOf = (run: Run, { on }: Assignment): readonly string[] =>
   on.flatMap(name =>
-    groupShadowsHost(run, name) ? run.hostsIn('all').filter(host => host === name) : run.hostsIn(name),
+    groupShadowsHost(run, name) ? run.hosts.inGroup('all').filter(host => host === name) : run.hosts.inGroup(name),
   )
 
 /** If several entries give a host the same role with the same variables, the role runs only once. */

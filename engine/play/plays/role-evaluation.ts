@@ -12,7 +12,7 @@ import {
 } from '../../resource/resource.ts'
 import { PlaybookError } from '../ending/playbook-error.ts'
 import { exitOf, failureOf } from '../ending/stop.ts'
-import { type AnyRole, type RoleView, resolveVars } from '../roles/role.ts'
+import { type AnyRole, inventoryVarsOf, type RoleView, resolveVars } from '../roles/role.ts'
 import { withDefinedVars } from '../roles/undefined-vars.ts'
 import type { Run } from '../run/run.ts'
 
@@ -35,7 +35,7 @@ export async function evaluateRoles(
   const first = evaluateOnce(run, target, roles)
   if (first.missed.length === 0) return first.wanted
   for (const host of new Set(first.missed.map(({ host }) => host)))
-    if (run.found.get(host)?.is === 'running') await awaitFacts(run, host, target)
+    if (run.hosts.found.get(host)?.is === 'running') await awaitFacts(run, host, target)
   const second = evaluateOnce(run, target, roles)
   const unresolved = new Map(second.missed.map(({ host, role }) => [role, host]))
   return [
@@ -77,8 +77,7 @@ export function prepareList(run: Run, target: string, wanted: readonly RoleResou
 }
 
 /** In check mode: what would have changed files on this machine by now. Saved plans contain this text. */
-export const findSkippedWriter = ({ skippedLocal, skippedFetch }: Run): string | undefined =>
-  skippedLocal ? `the local step ${skippedLocal}` : skippedFetch === 'earlier play' ? 'an earlier fetchFile' : undefined
+export const findSkippedWriter = (run: Run): string | undefined => run.localFiles.skippedWriter
 
 export const isMissingFile = (error: unknown): boolean =>
   (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT'
@@ -96,7 +95,7 @@ function evaluateOnce(run: Run, target: string, roles: readonly AnyRole[]) {
     const before = missed.length
     currentRole = role.name
     try {
-      const resolved = resolveVars(role, run.varsOf(target, role.name), view)
+      const resolved = resolveVars(role, inventoryVarsOf(run.lab, target, role.name), view)
       return listOf(
         withDefinedVars(resolved, vars => role[part]?.(vars, view)),
         role.name,
@@ -140,7 +139,7 @@ export function validateRole(run: Run, host: string, role: AnyRole, mayBeFetched
       ...real.lab,
       fact: late,
       addressOf: name => late(real.lab.addressOf(name).what),
-      varsOf: (name, other) => resolveVars(other, run.varsOf(name, other.name), view),
+      varsOf: (name, other) => resolveVars(other, inventoryVarsOf(run.lab, name, other.name), view),
     },
     varsOf: other => view.lab.varsOf(host, other),
   }
@@ -164,7 +163,7 @@ function listOf(given: unknown, role: string): readonly AnyResource[] {
 
 async function awaitFacts(run: Run, host: string, target: string): Promise<void> {
   try {
-    await (await run.session(host)).facts
+    await (await run.hosts.session(host)).facts
   } catch (error) {
     if (host === target) throw error
     const { message } = failureOf(error)

@@ -58,7 +58,11 @@ export class Rollout {
   }
 
   get #hasStopped(): boolean {
-    const { signal, lease, failures } = this.#run
+    const {
+      signal,
+      lease,
+      results: { failures },
+    } = this.#run
     return signal.aborted || lease?.refused !== undefined || failures.size > 0
   }
 
@@ -88,9 +92,9 @@ export class Rollout {
       return playing
     }
     const playInTurn = (host: string) =>
-      run.inTurn(host, async () => {
+      run.hosts.inTurn(host, async () => {
         // The host may have failed in a parallel play that this one depends on. `doctor` continues after a failure.
-        if (!run.failures.has(host) || run.options.check) await forks(playOn, host)
+        if (!run.results.failures.has(host) || run.options.check) await forks(playOn, host)
       })
     await Promise.all(batch.map(playInTurn))
   }
@@ -101,7 +105,10 @@ export class Rollout {
     const members = [...new Set(this.#batches.on.flatMap(name => run.lab.groups.get(name) ?? name))]
     const size = this.#sizeFor(members.length)
     if (size >= members.length) return undefined
-    const drained = await this.#findDrained(batch, [...this.untouched, ...members.filter(host => !run.takesPart(host))])
+    const drained = await this.#findDrained(batch, [
+      ...this.untouched,
+      ...members.filter(host => !run.hosts.takesPart(host)),
+    ])
     if (drained.length === 0) return undefined
     const listWaiting = () => drained.filter(host => this.untouched.has(host))
     if (listWaiting().length > 0)
@@ -111,7 +118,7 @@ export class Rollout {
         text: `Drained or not finished, so played first: ${formatNameRanges(listWaiting())}`,
       })
     while (listWaiting().length > 0 && !this.#hasStopped) await this.#playBatch(listWaiting())
-    const excluded = drained.filter(host => !run.takesPart(host))
+    const excluded = drained.filter(host => !run.hosts.takesPart(host))
     if (excluded.length >= size && !this.#hasStopped) await confirmExcess(run, excluded, members.length)
     return Math.max(1, size - excluded.length)
   }
@@ -142,7 +149,7 @@ async function confirmExcess(run: Run, excluded: readonly string[], members: num
       message: 'Not confirmed, so the last host was not drained',
       next: 'Run the command without --limit: drained hosts then go first.',
     })
-  if (!run.reminders.includes(text)) run.remind(text)
+  run.ending.remind(text)
 }
 
 /**
@@ -150,7 +157,7 @@ async function confirmExcess(run: Run, excluded: readonly string[], members: num
  * `afterwards`, which may also note the version. Never contacts the host if it is left out.
  */
 async function rankDrain(run: Run, host: string, roles: readonly AnyRole[]): Promise<number> {
-  const mayAsk = (other: string) => other !== host || run.takesPart(host)
+  const mayAsk = (other: string) => other !== host || run.hosts.takesPart(host)
   const evaluated = mayAsk(host) && (await evaluateRoles(run, host, roles).catch(() => undefined))
   const declared = evaluated || listDeclared(run, host, roles)
   const listed = declared.map(({ resource }) => resource)
@@ -186,7 +193,7 @@ async function expandReads(run: Run, host: string, list: readonly AnyResource[])
 }
 
 async function probeKnown(run: Run, host: string, resources: readonly AnyResource[]) {
-  const { connection } = await run.session(host)
-  const answers = await probeResources(resources, { host: connection, session: api => run.api(api) })
+  const { connection } = await run.hosts.session(host)
+  const answers = await probeResources(resources, { host: connection, session: api => run.hosts.api(api) })
   return [...answers].flatMap(([resource, answer]) => (answer.is === 'unknown' ? [] : [[resource, answer] as const]))
 }

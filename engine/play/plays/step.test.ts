@@ -23,7 +23,7 @@ function runOn(selected: readonly string[], found: Readonly<Record<string, Found
     lab: { ...labOf(names), name: 'lab', groups, selected },
     provider: { ...strictProvider({}), name: 'local' },
   })
-  run.found = new Map(Object.entries(found))
+  run.hosts.found = new Map(Object.entries(found))
   return run
 }
 

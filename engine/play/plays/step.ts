@@ -74,10 +74,10 @@ export async function withPlay<T>(
 
 /** Under `--limit`: throws `needs-left-out`, exit 64, if a step needs a host that does not exist and is excluded. */
 export function requireExcludedHostsRunning(run: Run, steps: readonly Step[]): void {
-  if (!run.isPartial) return
+  if (!run.hosts.isPartial) return
   const missing = steps.flatMap(step => step.needs ?? []).flatMap(need => findUnmetNeed(run, need) ?? [])
   // Prefer to report a host that the user selected, rather than a shared target such as an API.
-  const first = missing.find(({ dependent }) => run.takesPart(dependent)) ?? missing[0]
+  const first = missing.find(({ dependent }) => run.hosts.takesPart(dependent)) ?? missing[0]
   if (first === undefined) return
   const all = new Set([...missing.map(({ needed }) => needed), ...run.lab.selected])
   throw usageError({
@@ -93,10 +93,10 @@ function findUnmetNeed(
   { on, group }: Need,
 ): { dependent: string; needed: string; state: string } | undefined {
   if ('api' in on && findExcludedApiHost(run, on) !== undefined) return undefined
-  const [dependent] = 'api' in on ? [on.api] : run.hostsIn(on.group)
+  const [dependent] = 'api' in on ? [on.api] : run.hosts.inGroup(on.group)
   const [needed] = run.lab.groups.get(group) ?? []
-  if (dependent === undefined || needed === undefined || run.takesPart(needed)) return undefined
-  const { is } = run.found.get(needed) ?? { is: 'absent' }
+  if (dependent === undefined || needed === undefined || run.hosts.takesPart(needed)) return undefined
+  const { is } = run.hosts.found.get(needed) ?? { is: 'absent' }
   if (is === 'absent') return { dependent, needed, state: 'does not exist' }
   return is === 'stopped' ? { dependent, needed, state: 'is stopped' } : undefined
 }
@@ -104,5 +104,5 @@ function findUnmetNeed(
 /** Returns the host that an API runs on if `--limit` excludes it: then steps on that API are skipped, too. */
 export function findExcludedApiHost(run: Run, { group }: Pick<OnApi, 'group'>): string | undefined {
   const [host] = (group !== undefined && run.lab.groups.get(group)) || []
-  return host === undefined || run.takesPart(host) ? undefined : host
+  return host === undefined || run.hosts.takesPart(host) ? undefined : host
 }

@@ -2,12 +2,12 @@ import { randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
 import { userName } from '../../process/identity.ts'
 import { LeaseRefused, type Permit } from '../../resource/writer.ts'
-import type { RunCore, RunDependencies } from '../context.ts'
+import type { HostSessions, RunCore, RunDependencies } from '../context.ts'
 import { type LabLease, Lease } from '../locks/lease.ts'
 
 /** The lease that a run takes before its first write; undefined if there is no host to hold it. */
 export function leaseFor(
-  run: RunCore,
+  run: RunCore & { readonly hosts: HostSessions },
   { hosts, stateFolderId }: NonNullable<RunDependencies['lease']>,
 ): LabLease | undefined {
   const toAscii = (text: string): string => text.replace(/[^\x20-\x7e]/g, '?')
@@ -24,7 +24,8 @@ export function leaseFor(
         host,
         me,
         signal: run.signal,
-        connect: async () => (run.found.get(host)?.is === 'running' ? (await run.session(host)).connection : undefined),
+        connect: async () =>
+          run.hosts.found.get(host)?.is === 'running' ? (await run.hosts.session(host)).connection : undefined,
         onUnreachable: cause =>
           run.emit({
             type: 'notice',

@@ -4,7 +4,7 @@ import type { Duplex } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { openWithTimeout } from '../../connection/failures.ts'
 import type { Found } from '../../provider/provider.ts'
-import type { RunCore } from '../context.ts'
+import type { HostSessions } from '../context.ts'
 
 export const loopback = '127.0.0.1'
 
@@ -61,20 +61,20 @@ const connectTimeoutSeconds = 30
  * an address of a host, or another address that the hosts reach.
  */
 export class Ports {
-  readonly #run: Pick<RunCore, 'found' | 'session'>
+  readonly #hosts: HostSessions
   /** The first route that worked is kept, so a later failure means that the port is down, and is reported at once. */
   readonly #chosen = new Map<string, keyof Route>()
   readonly #exposed = new Map<string, Promise<SocketAddress>>()
   readonly #servers = new Set<Server>()
   readonly #clients = new Set<Socket>()
 
-  constructor(run: Pick<RunCore, 'found' | 'session'>) {
-    this.#run = run
+  constructor(hosts: HostSessions) {
+    this.#hosts = hosts
   }
 
   /** An address that no other host shares, for URLs; undefined unless the host is running. */
   addressOf(name: string): string | undefined {
-    const host = this.#running().find(host => host.name === name)
+    const host = this.#hostsning().find(host => host.name === name)
     return host && (this.#isBehindGateway(host) ? host.address : host.endpoint.address)
   }
 
@@ -97,7 +97,7 @@ export class Ports {
     this.#requireRunning(target)
     const { ssh } = this.#route(target, port)
     if (!ssh) throw new Error('no host is running')
-    const { connection } = await this.#run.session(ssh.host)
+    const { connection } = await this.#hosts.session(ssh.host)
     return openWithTimeout(connectTimeoutSeconds, connection.forward(remoteAddress ?? ssh.address, port))
   }
 
@@ -157,13 +157,13 @@ export class Ports {
 
   /** Without its host, a name or an address of the lab could lead to another machine of this network. */
   #requireRunning(target: string): void {
-    const { found } = this.#run
+    const { found } = this.#hosts
     if (found.has(target) && found.get(target)?.is !== 'running') throw new Error(`${target} is not running`)
-    if (found.size > 0 && this.#running().length === 0) throw new Error('no host is running')
+    if (found.size > 0 && this.#hostsning().length === 0) throw new Error('no host is running')
   }
 
   #route(target: string, port: number): Route {
-    const hosts = this.#running()
+    const hosts = this.#hostsning()
     const host = hosts.find(({ name, address, endpoint }) => [name, address, endpoint.address].includes(target))
     if (host) {
       const directPort = this.#isBehindGateway(host) ? host.published?.get(port) : port
@@ -181,14 +181,14 @@ export class Ports {
     }
   }
 
-  #running(): readonly RunningHost[] {
-    return [...this.#run.found].flatMap(([name, found]) => (found.is === 'running' ? [{ ...found, name }] : []))
+  #hostsning(): readonly RunningHost[] {
+    return [...this.#hosts.found].flatMap(([name, found]) => (found.is === 'running' ? [{ ...found, name }] : []))
   }
 
   /** Whether SSH goes through a jump host or a forwarded port, so other ports are not reachable at its address. */
   #isBehindGateway({ name, endpoint, published }: RunningHost): boolean {
     const sharesAddress = (other: RunningHost) => other.name !== name && other.endpoint.address === endpoint.address
-    return endpoint.jump.length > 0 || published !== undefined || this.#running().some(sharesAddress)
+    return endpoint.jump.length > 0 || published !== undefined || this.#hostsning().some(sharesAddress)
   }
 }
 

@@ -19,7 +19,7 @@ const step = (perform: Step['perform']): Step => ({ title: 'step', roles: [], gr
 const playOf = (name: string, list: (view: RoleView) => ResourceList): Step =>
   play(name, { on: 'all', roles: [defineRole({ name, summary: '', vars: {}, resources: (_, view) => list(view) })] })
 const writes = (name: string, path: string, content: string): Step => playOf(name, () => [file({ path, content })])
-const login = step(async run => void (await (await run.session('a')).facts))
+const login = step(async run => void (await (await run.hosts.session('a')).facts))
 const awaitReads = step(run => run.ahead.settled)
 
 async function run(steps: readonly Step[], { check = false } = {}) {
@@ -77,12 +77,12 @@ it('predicts the change of a later play that follows from an earlier one', async
 })
 
 it('reads again after a step has written without a resource', async () => {
-  const removes = step(async run => void (await (await run.hostWriter('a')).run('rm /srv/a', { what: 'rm' })))
+  const removes = step(async run => void (await (await run.hosts.writer('a')).run('rm /srv/a', { what: 'rm' })))
   expect((await run(readingAhead(awaitReads, removes, writes('later', '/srv/a', 'old')))).outcomes).toEqual(['changed'])
 })
 
 it('evaluates the roles again after a step has provided a fact', async () => {
-  const tells = step(async run => run.setFact('content', 'new'))
+  const tells = step(async run => run.facts.set('content', 'new'))
   const later = playOf('later', ({ lab }) => [
     file({ path: '/srv/a', content: lab.fact<string>('content').value ?? 'old' }),
   ])

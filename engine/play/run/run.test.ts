@@ -40,9 +40,9 @@ it('an API session that failed to open is opened again, and then kept', async ()
     },
   }
   const run = runWith(unused)
-  await expect(run.api(target)).rejects.toThrow('timeout')
-  expect(await run.api(target)).toMatchObject({ is: 'present' })
-  await run.api(target)
+  await expect(run.hosts.api(target)).rejects.toThrow('timeout')
+  expect(await run.hosts.api(target)).toMatchObject({ is: 'present' })
+  await run.hosts.api(target)
   expect(opened).toBe(2)
 })
 
@@ -51,17 +51,17 @@ it('a failed connection to a host is tried again', async () => {
   const run = runWith(async () => {
     throw new Error(`refused ${++tried}`)
   })
-  await run.find()
-  await expect(run.session('cp')).rejects.toThrow('refused 1')
-  await expect(run.session('cp')).rejects.toThrow('refused 2')
+  await run.hosts.find()
+  await expect(run.hosts.session('cp')).rejects.toThrow('refused 1')
+  await expect(run.hosts.session('cp')).rejects.toThrow('refused 2')
 })
 
 it('opens no connection after its end, which would keep the process alive', async () => {
   const connect = vi.fn(() => Promise.reject(new Error('refused')))
   const run = runWith(connect)
-  await run.find()
+  await run.hosts.find()
   await run.close()
-  await expect(run.session('cp')).rejects.toThrow('the run has ended')
+  await expect(run.hosts.session('cp')).rejects.toThrow('the run has ended')
   expect(connect).not.toHaveBeenCalled()
 })
 

@@ -94,17 +94,17 @@ const factsMilliseconds = 10_000
 
 /**
  * Connects to every running host that has not failed yet, in parallel. Hosts that do not answer are reported and added
- * to `run.failures`. Throws errors that do not concern a single host.
+ * to `run.results.failures`. Throws errors that do not concern a single host.
  */
 export async function connectHosts(run: Run): Promise<void> {
   const running = run.lab.hosts
     .map(({ name }) => name)
-    .filter(host => run.found.get(host)?.is === 'running' && !run.failures.has(host))
+    .filter(host => run.hosts.found.get(host)?.is === 'running' && !run.results.failures.has(host))
   await Promise.all(running.map(host => connectHost(run, host).catch(error => markUnreachable(run, host, error))))
 }
 
 async function connectHost(run: Run, host: string): Promise<void> {
-  const { facts } = await run.session(host)
+  const { facts } = await run.hosts.session(host)
   // Wait for the facts, or the end of the run would abort the requests.
   const settled = facts.catch(() => undefined)
   await Promise.race([settled, setTimeout(factsMilliseconds, undefined, { ref: false })])
@@ -113,7 +113,7 @@ async function connectHost(run: Run, host: string): Promise<void> {
 function markUnreachable(run: Run, host: string, error: unknown): void {
   const exit = exitOf(error)
   if (run.signal.aborted || !isUnreachable(exit)) throw error
-  run.failures.set(host, exit)
-  run.count(host, 'unreachable')
+  run.results.failures.set(host, exit)
+  run.results.count(host, 'unreachable')
   run.emit({ type: 'host.unreachable', host, failure: { place: host, ...failureOf(error) } })
 }

@@ -30,7 +30,7 @@ async function runStep(step: Step, { typed, terminal = true, check = false, yes 
     lab: labOf(['a', 'b']),
     provider: { ...strictProvider({ a: { is: 'stopped' }, b: { is: 'absent' } }), ...provider },
   })
-  await run.find()
+  await run.hosts.find()
   const ended = await step.perform(run).then(
     () => 'goes on',
     error => error.failure?.code ?? error,

@@ -27,7 +27,7 @@ export function confirmName(consequence: string): Step {
 /** Prints a notice if there is no lab. Throws `hosts-stay` if the provider cannot remove hosts. */
 export async function hasLabToRemove(run: Run): Promise<boolean> {
   if (run.provider.hostsStay) throw hostsStay(run.provider.name)
-  if (hasHosts(run) || (await listStateFiles(run)).length > 0) return true
+  if (hasHosts(run.hosts) || (await listStateFiles(run)).length > 0) return true
   run.emit({
     type: 'notice',
     level: 'info',
@@ -40,8 +40,8 @@ export async function hasLabToRemove(run: Run): Promise<boolean> {
 /** Lists the hosts that will be removed and their location, in one line; empty if there are none. */
 async function describeHosts(run: Run): Promise<readonly string[]> {
   if (run.options.yes) return []
-  const hosts = [...run.found].flatMap(([host, { is }]) =>
-    is === 'absent' || (run.isPartial && !run.takesPart(host)) ? [] : [host],
+  const hosts = [...run.hosts.found].flatMap(([host, { is }]) =>
+    is === 'absent' || (run.hosts.isPartial && !run.hosts.takesPart(host)) ? [] : [host],
   )
   const place = await run.provider.place?.()
   return hosts.length + (place?.length ?? 0) === 0

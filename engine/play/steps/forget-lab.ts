@@ -13,8 +13,8 @@ export function forgetLab({ hostsStay = false } = {}): Step {
   return defineStep({
     title: 'Forget the lab',
     async perform(run: Run): Promise<void> {
-      const hasRemainingHosts = !hostsStay && hasHosts(run)
-      if (run.options.check || run.isPartial || hasRemainingHosts) return
+      const hasRemainingHosts = !hostsStay && hasHosts(run.hosts)
+      if (run.options.check || run.hosts.isPartial || hasRemainingHosts) return
       const stateFiles = await listStateFiles(run)
       await Promise.all(stateFiles.map(entry => rm(join(run.stateFolder, entry), { recursive: true, force: true })))
     },

@@ -1,3 +1,7 @@
+import { Ending } from '../ending/ending.ts'
+import { defineAliases } from '../run/aliases.ts'
+import { LocalFiles } from '../run/local-files.ts'
+import { Results } from '../run/results.ts'
 import type { Run } from '../run/run.ts'
 
 /** Any member may be left out, also in what a method returns. The compiler needs the limit of three levels. */
@@ -16,4 +20,8 @@ type Subset<T, Path extends unknown[] = []> = Path['length'] extends 3
             : T
 
 /** A test double with only the members that the code under test uses. `createRun` makes a real run. */
-export const partialRun = (members: Subset<Run>): Run => members as Run
+export function partialRun(members: Subset<Run>): Run {
+  const run = { hosts: {}, facts: {}, gate: {}, results: new Results(), localFiles: new LocalFiles() } as Run
+  defineAliases(run)
+  return Object.assign(run, { ending: new Ending(run) }, members)
+}

@@ -5,7 +5,6 @@ import { LockedOutError } from '../../../engine/connection/failures.ts'
 import { AndamioError, fileUnwritable } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { labKey } from '../../../engine/inventory/lab.ts'
-import { conclude, suggest } from '../../../engine/play/ending/closing.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { hasVanished, sharedTarget, withRetiredHosts } from '../../../engine/play/steps/hosts.ts'
@@ -80,11 +79,11 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
   if (!isNewKey) await readKey(keyFile)
   if (existsSync(file)) throw fileUnwritable(file, new Error('it exists, and a backup never replaces a file'))
   for (const path of [file, keyFile].filter(path => isWithin(path, run.stateFolder)))
-    run.remind(`${path} is in the lab's state folder, where down and a revert delete it. Move it elsewhere.`)
+    run.ending.remind(`${path} is in the lab's state folder, where down and a revert delete it. Move it elsewhere.`)
 
   const { sources, etcdBytes, ...identity } = await findSources(run)
   const isEmpty = await hasStartedEmpty(run, sources.member)
-  if (isEmpty) run.remind(`${startedEmpty} Find the cause: ${commandFor(run.lab, 'status')}`)
+  if (isEmpty) run.ending.remind(`${startedEmpty} Find the cause: ${commandFor(run.lab, 'status')}`)
   const hasVolumes = options.volumes !== false
   const folders = hasVolumes ? volumeFolders(run, await findRetiredFolders(run)) : []
   const found = await findVolumes(run, folders, options)
@@ -102,7 +101,7 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
   const inconsistent: Volume[] = []
   async function perform(): Promise<void> {
     if (isNewKey) await createDefaultKey(run)
-    const hosts = [...run.found].flatMap(([host, { is }]) => (is === 'running' ? [host] : []))
+    const hosts = [...run.hosts.found].flatMap(([host, { is }]) => (is === 'running' ? [host] : []))
     // The index precedes the snapshot, so an object that is written in between counts as lost rather than as saved.
     const [secondsBehind, builds, objects] = await Promise.all([
       readClockLags(run, hosts),
@@ -138,37 +137,39 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
   }))
   await playTasks(run, title, [{ target: sharedTarget, kind: 'backup', id: occasion ?? file, changes, perform }])
   const saved = `the lab "${run.lab.name}"${hasVolumes ? '' : ', without its volumes,'}`
-  if (options.concludes) conclude(run, `${saved} ${run.options.check ? 'would be' : 'is'} backed up`)
+  if (options.concludes) run.ending.conclude(`${saved} ${run.options.check ? 'would be' : 'is'} backed up`)
   if (run.options.check) return
   const restore = commandFor(run.lab, 'restore', file, ...(options.key ? ['--key', keyFile] : []))
   const advice = isEmpty || options.concludes ? '' : ` To restore it:\n${restore}`
   const text = `Wrote and verified ${quote(file)} (${megabytes((await stat(file)).size)}).${advice}`
   run.emit({ type: 'notice', level: 'info', text, path: file, data: { inconsistent: inconsistent.map(showFolder) } })
-  if (options.concludes && !isEmpty) suggest(run, restore, 'to go back to it')
+  if (options.concludes && !isEmpty) run.ending.suggest(restore, 'to go back to it')
 }
 
 /** Tags of the builds that the registry must keep for this backup: all, if the API does not answer. */
 export async function listUsedBuilds(run: Run): Promise<string[]> {
   const { builds } = await readBuildLog(run.stateFolder)
   if (builds.length === 0) return []
-  const used = run.api(cluster).then(api => findUsedBuilds(expectPresent(api, 'The cluster').reader, builds))
+  const used = run.hosts.api(cluster).then(api => findUsedBuilds(expectPresent(api, 'The cluster').reader, builds))
   return (await used.catch(() => builds)).map(({ tag }) => tag)
 }
 
 /** A cluster whose API is broken can still be backed up. */
 async function tryIndexObjects(run: Run): Promise<ObjectIndex | undefined> {
   try {
-    return await indexObjects(expectPresent(await run.api(cluster), 'The cluster').reader)
+    return await indexObjects(expectPresent(await run.hosts.api(cluster), 'The cluster').reader)
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
-    run.remind(`The objects could not be indexed, so a restore cannot name all that it destroys: ${error.message}`)
+    run.ending.remind(
+      `The objects could not be indexed, so a restore cannot name all that it destroys: ${error.message}`,
+    )
     return undefined
   }
 }
 
 async function createDefaultKey(run: Run): Promise<void> {
   await createKey(defaultKeyFile())
-  run.remind(`Created the key ${defaultKeyFile()}. Keep a copy elsewhere: no backup can be restored without it.`)
+  run.ending.remind(`Created the key ${defaultKeyFile()}. Keep a copy elsewhere: no backup can be restored without it.`)
 }
 
 interface Sources {
@@ -206,7 +207,7 @@ async function findMember(run: Run, hosts: readonly string[]): Promise<string> {
   const { host, output } = await readOnFirst(run, hosts, alarmsScript, 'has an etcd with a quorum')
   if (!output.includes('CORRUPT')) return host
   return findMember(run, hosts.slice(hosts.indexOf(host) + 1)).catch(() => {
-    run.remind(`etcd on ${host} has the alarm CORRUPT, so this backup may be incomplete. Keep earlier backups.`)
+    run.ending.remind(`etcd on ${host} has the alarm CORRUPT, so this backup may be incomplete. Keep earlier backups.`)
     return host
   })
 }
@@ -233,9 +234,9 @@ async function findVolumes(
 ): Promise<Contents['volumes']> {
   // A host that was just added to the inventory, perhaps by a rename, has no data yet.
   const isSkipped = (host: string) =>
-    run.found.get(host)?.is === 'absent' && (skipsAbsentHosts || !hasVanished(run, host))
+    run.hosts.found.get(host)?.is === 'absent' && (skipsAbsentHosts || !hasVanished(run, host))
   const folders = all.filter(({ host }) => !isSkipped(host))
-  const down = folders.find(({ host }) => run.found.get(host)?.is !== 'running')
+  const down = folders.find(({ host }) => run.hosts.found.get(host)?.is !== 'running')
   if (down)
     throw backupImpossible(`${down.host} is not running`, 'it may have volumes', 'Start it, or give --no-volumes.')
   const measured = folders.map(async volume => {
@@ -277,8 +278,8 @@ async function sectionsOf(
   pack: (volume: Contents['volumes'][number]) => AsyncIterable<Uint8Array>,
 ): Promise<Contents['sections']> {
   const [controlPlane, member] = await Promise.all([
-    run.hostWriter(sources.controlPlane),
-    run.hostWriter(sources.member),
+    run.hosts.writer(sources.controlPlane),
+    run.hosts.writer(sources.member),
   ])
   const sections = new Map([[controlPlaneSection, () => packControlPlane(controlPlane, member)]])
   for (const volume of volumes) sections.set(archiveSectionOf(volume), () => pack(volume))

@@ -8,13 +8,13 @@ import { newestBackup } from './history.ts'
 
 /** Gives the data-loss prompt the newest backup, and a function that takes a new one. */
 export function backupsOf(run: Run): Backups {
-  const isRunning = run.lab.groups.get(controlPlaneGroup)?.some(host => run.found.get(host)?.is === 'running')
-  const isHost = (name: string): boolean => run.found.has(name) || retiredHosts(run).includes(name)
+  const isRunning = run.lab.groups.get(controlPlaneGroup)?.some(host => run.hosts.found.get(host)?.is === 'running')
+  const isHost = (name: string): boolean => run.hosts.found.has(name) || retiredHosts(run).includes(name)
   async function take(): Promise<readonly string[]> {
-    const earlier = run.reminders.length
+    const earlier = run.ending.reminders.length
     await backup({ skipsAbsentHosts: true }).perform(run)
     return [
-      ...run.reminders.slice(earlier),
+      ...run.ending.reminders.slice(earlier),
       'A backup contains etcd and volumes, but no emptyDir volumes or other host files.',
     ]
   }

@@ -79,7 +79,7 @@ export async function planRestore(run: Run, options: RestoreOptions): Promise<Re
       `To restore it here, even on another provider, set lab: ${backup.lab} in ${run.lab.file}. ` +
         "Or give that lab's --inventory.",
     )
-  if (run.hostsIn(controlPlaneGroup).length === 0)
+  if (run.hosts.inGroup(controlPlaneGroup).length === 0)
     refuse(`no host is in the group ${controlPlaneGroup}`, 'Give the inventory of the cluster.')
   const snapshot =
     options.snapshot === undefined ? undefined : await findSnapshot(run.reach(), options.snapshot, backup.ca)
@@ -95,7 +95,7 @@ export async function planRestore(run: Run, options: RestoreOptions): Promise<Re
   const isEmpty = !snapshot && (await isEmptyBackup(run, backup.time))
   if (isEmpty) {
     const advice = adviseRestore({ ...run.lab, backup: await newestBackup(run) }, 'objects')
-    run.remind(`${backup.file} lacks the cluster's objects, because etcd had started empty. ${advice}`)
+    run.ending.remind(`${backup.file} lacks the cluster's objects, because etcd had started empty. ${advice}`)
   }
   return { backup, files, snapshot, isEmpty, kubernetesVersion, volumes, time: snapshot?.time ?? new Date(backup.time) }
 }
@@ -117,7 +117,7 @@ function mapVolumesToHosts(run: Run, backup: Backup): RestorePlan['volumes'] {
       throw mismatchError(run, backup, `the lab has no ${place}`, next)
     }
     const extract = sh`age -d -i ${backup.key.file} ${backup.file} | tar -x ${section}`
-    run.remind(
+    run.ending.remind(
       `Not restored: the inventory has no ${place}. Add it back and restore again, or extract the files:\n${extract}`,
     )
     return []
@@ -126,14 +126,14 @@ function mapVolumesToHosts(run: Run, backup: Backup): RestorePlan['volumes'] {
   return [...new Map(placed.map(volume => [archiveSectionOf(volume), volume])).values()]
 }
 
-const isRunning = (run: Run, host: string): boolean => run.found.get(host)?.is === 'running'
+const isRunning = (run: Run, host: string): boolean => run.hosts.found.get(host)?.is === 'running'
 
 /** Checks the running hosts. Throws `foreign-cluster`, `version-not-pinned` or `disk-full`. */
 export async function checkHosts(
   run: Run,
   { backup, volumes, snapshot, kubernetesVersion }: RestorePlan,
 ): Promise<void> {
-  const running = (group: string) => run.hostsIn(group).filter(host => isRunning(run, host))
+  const running = (group: string) => run.hosts.inGroup(group).filter(host => isRunning(run, host))
   for (const host of running('cluster').filter(host => !run.options.takeOver?.includes(host)))
     await assertNotForeignNode(run.reach(), host, `Choose another host, or reset it by force with --take-over ${host}.`)
   await refuseForeignEtcd(run)
@@ -158,6 +158,6 @@ export async function checkHosts(
 
 /** Whether a control plane's CA differs from the backup's: the cluster was recreated, or only shares the name. */
 export async function hasAnotherCluster(run: Run, { ca }: Backup): Promise<boolean> {
-  const answers = run.hostsIn(controlPlaneGroup).map(host => run.reach().readOn(host, sh`cat ${nodePaths().ca}`))
+  const answers = run.hosts.inGroup(controlPlaneGroup).map(host => run.reach().readOn(host, sh`cat ${nodePaths().ca}`))
   return (await Promise.all(answers)).some(answer => answer.is === 'present' && answer.state.trim() !== ca.trim())
 }

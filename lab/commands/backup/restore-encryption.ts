@@ -32,7 +32,7 @@ export async function chooseEncryption(
   { canWait = false } = {},
 ): Promise<Encryption | undefined> {
   const { backup, snapshot } = plan
-  const [host = ''] = run.hostsIn(controlPlaneGroup)
+  const [host = ''] = run.hosts.inGroup(controlPlaneGroup)
   const configuredPath = run.view(host).varsOf(controlPlane).apiServerFlags[encryptionFlag]
   const isUserManaged = configuredPath !== undefined
   const path = isUserManaged ? String(configuredPath) : nodePaths().encryption
@@ -69,7 +69,7 @@ export async function chooseEncryption(
     if (!isUserManaged || missing.length === needed.length)
       throw unusableSnapshot(snapshot.name, cause, 'Give a backup that was made while that key was in use.')
     const what = `any Secrets that the snapshot still stores with ${missing.join(', ')}`
-    await run.consent([{ host, what, detail: `which ${found.source} lacks`, consent: 'yes' }])
+    await run.gate.consent([{ host, what, detail: `which ${found.source} lacks`, consent: 'yes' }])
   }
   return { ...found, path, isUserManaged }
 }
@@ -91,7 +91,7 @@ async function findCandidates(
   // Earlier releases saved only our file, even if the API server used another.
   const saved = isUserManaged && backup.encryptionFile === undefined ? undefined : backup.encryption
   // Every andamio cluster names its first key key1, so another cluster's key would match by mistake.
-  const holders = !isUserManaged && (await hasAnotherCluster(run, backup)) ? [] : run.hostsIn(controlPlaneGroup)
+  const holders = !isUserManaged && (await hasAnotherCluster(run, backup)) ? [] : run.hosts.inGroup(controlPlaneGroup)
   const plain = new Secret(encryptionConfig([{ name: identityProvider }]), { mixed: true })
   const found = await Promise.all([
     ...(snapshot ? snapshotConfigPaths.map(file => read(snapshot.host, snapshot.path + file)) : []),

@@ -20,7 +20,7 @@ import { findNewerVolumes } from './restore-volumes.ts'
 
 /** Empty if the lab has no hosts. */
 export async function findLosses(run: Run, plan: RestorePlan): Promise<readonly HostLoss[]> {
-  if (!hasHosts(run)) return []
+  if (!hasHosts(run.hosts)) return []
   const files = plan.volumes.map(volume => findFileLosses(run, plan, volume))
   return (await Promise.all([findObjectLosses(run, plan), ...files])).flat()
 }
@@ -45,10 +45,10 @@ async function findFileLosses(
 ): Promise<readonly HostLoss[]> {
   const { host } = volume
   const lossOf = (detail: string): HostLoss => ({ host, what, detail, consent: 'yes' })
-  const state = run.found.get(host)?.is
+  const state = run.hosts.found.get(host)?.is
   if (state === 'absent') return []
   const differences =
-    state === 'running' && (await compareFolder((await run.session(host)).connection, volume, files, run.signal))
+    state === 'running' && (await compareFolder((await run.hosts.session(host)).connection, volume, files, run.signal))
   if (!differences) return [lossOf('which cannot be read now')]
   const text = describeDifferences(differences, 'file', maxFileNames)
   return text ? [lossOf(`with ${text}`)] : []
@@ -62,7 +62,7 @@ async function findObjectLosses(run: Run, plan: RestorePlan): Promise<readonly H
   // An interrupted restore may have left an API server without a quorum, for which every request would wait.
   if (existsSync(restoreMarker(run))) return [lossOf('which cannot be listed')]
   try {
-    const { reader } = expectPresent(await run.api(cluster), 'The cluster')
+    const { reader } = expectPresent(await run.hosts.api(cluster), 'The cluster')
     const index = origin ? {} : !plan.snapshot && plan.backup.objects
     const { detail, isNew } = await (index ? compareByIndex(reader, index) : compareByTime(run, reader, plan))
     return [lossOf(detail), ...(plan.volumes.length === 0 ? await findNewerVolumes(reader, isNew) : [])]
@@ -90,7 +90,7 @@ async function compareByTime(
   { backup, snapshot, time }: RestorePlan,
 ): Promise<Comparison> {
   // A snapshot's timestamp already comes from its host's clock, so no lag applies.
-  const lags = snapshot ? [] : run.hostsIn(controlPlaneGroup).map(host => backup.secondsBehind?.[host] ?? 0)
+  const lags = snapshot ? [] : run.hosts.inGroup(controlPlaneGroup).map(host => backup.secondsBehind?.[host] ?? 0)
   const since = time.getTime() - 1000 * Math.max(0, ...lags)
   const edited = await listEditedSince(reader, new Date(since))
   const names = edited.length > 0 ? ` (${truncateList(edited, 20).join(', ')})` : ''

@@ -36,7 +36,7 @@ export async function remindOfMismatches(run: Run): Promise<void> {
   if (!volumes) return
   const exported = nfsExportOf(run)
   const parents: readonly Volume[] = [
-    ...run.hostsIn('cluster').map(host => ({ host, path: localFolder })),
+    ...run.hosts.inGroup('cluster').map(host => ({ host, path: localFolder })),
     ...(exported ? [{ host: exported.host, path: join(exported.path, sharedFolder) }] : []),
   ]
   const mismatches = parents.map(async ({ host, path }) => {
@@ -44,7 +44,7 @@ export async function remindOfMismatches(run: Run): Promise<void> {
     const hostVolumes = volumes.filter(volume => isOnHost(run, volume, host) && dirname(folderOf(volume)) === path)
     return listed === undefined ? [] : describeMismatches(host, hostVolumes, listed.split('\n').filter(Boolean))
   })
-  for (const text of (await Promise.all(mismatches)).flat()) run.remind(text)
+  for (const text of (await Promise.all(mismatches)).flat()) run.ending.remind(text)
 }
 
 const folderOf = (volume: PersistentVolume): string => locateVolume(volume).path ?? ''

@@ -4,7 +4,6 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { writePrivateFile } from '../../../engine/pki/authority.ts'
-import { conclude, summarize } from '../../../engine/play/ending/closing.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
@@ -87,7 +86,7 @@ export function restore(options: RestoreOptions): RestoreSteps {
         if (plan.volumes.length > 0 && !plan.isEmpty) await abandonBackupsAfter(run, plan.backup.time)
       }
       const member = await chooseMember(run)
-      const controlPlanes = run.hostsIn(controlPlaneGroup)
+      const controlPlanes = run.hosts.inGroup(controlPlaneGroup)
       initHost = controlPlanes.includes(member) ? member : (controlPlanes[0] as string)
       await stage(run, plan, member)
       await replaceCluster(run, plan, initHost, member)
@@ -97,10 +96,12 @@ export function restore(options: RestoreOptions): RestoreSteps {
     afterControlPlane: step([titles.adapt], async run => {
       await adaptCluster(run, plan, initHost)
       const origin = `${plan.snapshot ? 'snapshot' : 'backup'} taken ${describeAge(Date.now() - plan.time.getTime())}`
-      conclude(run, `the lab "${run.lab.name}" ${run.options.check ? 'would go back to' : 'is back at'} the ${origin}`)
+      run.ending.conclude(
+        `the lab "${run.lab.name}" ${run.options.check ? 'would go back to' : 'is back at'} the ${origin}`,
+      )
       if (run.options.check) return run.emit({ type: 'notice', level: 'info', text: notInPlan })
       await rm(restoreMarker(run))
-      summarize(run, 'data', describeRestored(plan))
+      run.ending.summarize('data', describeRestored(plan))
       if (plan.volumes.length === 0) await remindOfMismatches(run)
     }),
   }
@@ -115,18 +116,18 @@ function describeRestored({ time, volumes }: RestorePlan): string {
 
 /** A restore without volumes relies on the volumes that are still on the hosts. */
 async function checkSkippedVolumes(run: Run, { backup, volumes }: RestorePlan): Promise<void> {
-  run.setFact(fillsExportFact, volumes.length > 0)
+  run.facts.set(fillsExportFact, volumes.length > 0)
   if (volumes.length > 0) return
   await refuseLostExport(run)
-  const gone = backup.volumes.filter(({ host }) => run.found.get(host)?.is === 'absent')
+  const gone = backup.volumes.filter(({ host }) => run.hosts.found.get(host)?.is === 'absent')
   if (gone.length === 0) return
   const places = gone.map(showFolder).join(', ')
-  run.remind(
+  run.ending.remind(
     `These volumes start empty: ${places}. The backup has their files, but a full restore replaces all volumes.`,
   )
 }
 
-const isStopped = (run: Run, host: string): boolean => run.found.get(host)?.is === 'stopped'
+const isStopped = (run: Run, host: string): boolean => run.hosts.found.get(host)?.is === 'stopped'
 
 async function confirm(run: Run, plan: RestorePlan): Promise<void> {
   const { file, time, kubernetesVersion } = plan.backup
@@ -139,21 +140,21 @@ async function confirm(run: Run, plan: RestorePlan): Promise<void> {
           `The backup may be inconsistent in ${inconsistent.join(', ')}, which was in use while it was read. A database there may not start.`,
         ]
       : []
-  for (const warning of warnings) run.remind(warning)
+  for (const warning of warnings) run.ending.remind(warning)
   const reason = `The lab returns to ${plan.time.toISOString()}: all pods are restarted, and what was deleted since then comes back.`
   const keep = plan.volumes.length > 0 ? '\nTo keep the files of the volumes as they are now, give --no-volumes.' : ''
   if (run.lab.selected.some(host => isStopped(run, host)) && !isBlocked(run, 'up')) {
     const advice = `Stopped hosts cannot be compared with the backup. To see all that would be lost, start them first: ${commandFor(run.lab, 'up')}`
-    if (run.options.check) run.remind(advice)
+    if (run.options.check) run.ending.remind(advice)
     warnings.push(advice)
   }
-  await run.consent(await findLosses(run, plan), { reason: [reason + keep, ...warnings].join('\n'), byName: true })
+  await run.gate.consent(await findLosses(run, plan), { reason: [reason + keep, ...warnings].join('\n'), byName: true })
 }
 
 /** Asks again only if these volumes have files to lose. */
 async function confirmAfterStart(run: Run, plan: RestorePlan, volumes: RestorePlan['volumes']): Promise<void> {
   const abandon = `To abandon the restore, delete ${restoreMarker(run)} and run: ${commandFor(run.lab, 'up')}`
-  await run.consent(await findLossesAfterStart(run, plan, volumes), {
+  await run.gate.consent(await findLossesAfterStart(run, plan, volumes), {
     reason: 'The hosts have started, and their files differ from the backup.',
     next: `To keep the files, restore with --no-volumes.\n${abandon}`,
   })
@@ -195,8 +196,8 @@ async function chooseMember(run: Run): Promise<string> {
 
 async function stage(run: Run, { backup, snapshot, time }: RestorePlan, member: string): Promise<void> {
   async function perform(): Promise<void> {
-    const file = snapshot && { ...snapshot, on: await run.hostWriter(snapshot.host) }
-    await stageEtcd(await run.hostWriter(member), run.view(member).lab.addressOf(member).now(), backup, file)
+    const file = snapshot && { ...snapshot, on: await run.hosts.writer(snapshot.host) }
+    await stageEtcd(await run.hosts.writer(member), run.view(member).lab.addressOf(member).now(), backup, file)
   }
   const changes = [{ attribute: 'snapshot', before: null, after: `of ${time.toISOString()}` }]
   await playTasks(run, titles.stage, [{ target: member, kind: 'restore', id: 'snapshot', changes, perform }])
@@ -217,11 +218,11 @@ async function replaceCluster(
     kind: 'restore',
     id,
     changes: [change],
-    perform: async () => work(await run.hostWriter(target)),
+    perform: async () => work(await run.hosts.writer(target)),
   })
   const restored = (attribute: string): Change => ({ attribute, before: null, after: `of ${time.toISOString()}` })
   const reset = { attribute: 'node', before: null, after: 'reset, to join again' }
-  const others = [...run.hostsIn('cluster'), ...externalEtcdHostsOf(run.reach())].filter(host => host !== member)
+  const others = [...run.hosts.inGroup('cluster'), ...externalEtcdHostsOf(run.reach())].filter(host => host !== member)
   await playTasks(
     run,
     titles.stop,
@@ -233,8 +234,8 @@ async function replaceCluster(
     taskOn(initHost, 'keys', restored('keys'), on => installKeys(on, backup)),
   ]
   await playTasks(run, titles.etcd, initHost === member ? stacked : external)
-  run.setFact(etcdRestoredFact, true)
-  await run.closeApi(cluster)
+  run.facts.set(etcdRestoredFact, true)
+  await run.hosts.closeApi(cluster)
 }
 
 function restoreEncryption(run: Run, { path, config, source }: Encryption, hosts: readonly string[]): Promise<void> {
@@ -243,7 +244,7 @@ function restoreEncryption(run: Run, { path, config, source }: Encryption, hosts
     kind: 'restore',
     id: path,
     changes: [{ attribute: 'keys', before: null, after: `from ${source}` }],
-    perform: async () => installEncryption(await run.hostWriter(target), path, config),
+    perform: async () => installEncryption(await run.hosts.writer(target), path, config),
   })
   return playTasks(run, titles.encryption, hosts.map(taskOn))
 }
@@ -256,14 +257,15 @@ function restoreVolumes(run: Run, { backup, volumes }: RestorePlan): Promise<voi
       kind: 'restore',
       id: path,
       changes: [{ attribute: 'files', before: null, after: `${megabytes(diskBytes)} of ${backup.time}` }],
-      perform: async () => unpackFolder(await run.hostWriter(host), path, section, () => readSection(backup, section)),
+      perform: async () =>
+        unpackFolder(await run.hosts.writer(host), path, section, () => readSection(backup, section)),
     }
   })
   return playTasks(run, titles.volumes, tasks)
 }
 
 function adaptCluster(run: Run, { backup }: RestorePlan, initHost: string): Promise<void> {
-  const api = () => run.apiWriter(cluster, cluster.name)
+  const api = () => run.hosts.apiWriter(cluster, cluster.name)
   const webhooks: Task = {
     target: cluster.name,
     kind: 'restore',

@@ -15,7 +15,7 @@ async function pack(provider: string, path: string, diskBytes: number, archiveBy
     provider: { ...strictProvider({}), destroy: () => ({ shared: [], hosts: new Map() }) },
   })
   const exec = vi.fn(async (script: string) => (script.includes('stat -f') ? '4e9' : ''))
-  vi.spyOn(run, 'hostWriter').mockResolvedValue({ run: exec, signal: run.signal, waiting: vi.fn() } as never)
+  vi.spyOn(run.hosts, 'writer').mockResolvedValue({ run: exec, signal: run.signal, waiting: vi.fn() } as never)
   const reach = run.reach()
   vi.spyOn(run, 'reach').mockReturnValue({ ...reach, readOn: async () => present('/pod') })
   await packVolume(run, { host: 'nfs', path, diskBytes }, archiveBytes, vi.fn()).next()

@@ -25,11 +25,11 @@ import { addressOf, archiveSectionOf, nfsExportOf, type Volume } from './common.
 
 /** Finds data folders on hosts that have left the inventory. The next `up` deletes them. */
 export async function findRetiredFolders(run: Run): Promise<readonly Volume[]> {
-  const retired = retiredHosts(run).filter(host => run.found.get(host)?.is !== 'absent')
+  const retired = retiredHosts(run).filter(host => run.hosts.found.get(host)?.is !== 'absent')
   const volumes = retired.length > 0 ? await listVolumes(run) : []
   const folders = retired.map(async host => {
-    if (run.found.get(host)?.is !== 'running') {
-      run.remind(
+    if (run.hosts.found.get(host)?.is !== 'running') {
+      run.ending.remind(
         `Not in the backup: ${host}, which has left the inventory and is not running. Add it back and run up first.`,
       )
       return []
@@ -48,13 +48,13 @@ export async function findOmittedVolumes(run: Run, folders: readonly Volume[]): 
     ...(isExport(folder) ? [] : [folder.path]),
   ])
   try {
-    const others = await listVolumesOutside(expectPresent(await run.api(cluster), 'The cluster').reader, places)
+    const others = await listVolumesOutside(expectPresent(await run.hosts.api(cluster), 'The cluster').reader, places)
     const advice = "To include a node's folder, set vars: { local-storage: { backup: [FOLDER] } } in the inventory."
-    if (others.length > 0) run.remind(`Not in the backup: ${others.join(', ')}. ${advice}`)
+    if (others.length > 0) run.ending.remind(`Not in the backup: ${others.join(', ')}. ${advice}`)
     return [...others]
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
-    run.remind("The API does not answer, so volumes outside the backup's folders could not be listed.")
+    run.ending.remind("The API does not answer, so volumes outside the backup's folders could not be listed.")
     return []
   }
 }
@@ -68,12 +68,12 @@ export async function* packVolume(
   onInconsistent: () => void,
 ): AsyncGenerator<Buffer> {
   const { host, path, diskBytes } = volume
-  const on = await run.hostWriter(host)
+  const on = await run.hosts.writer(host)
   let isConsistent = true
   function warn(text: string): void {
     if (isConsistent) onInconsistent()
     isConsistent = false
-    run.remind(text)
+    run.ending.remind(text)
   }
   function warnOfChanges(paths: readonly string[]): void {
     if (paths.length > 0)
@@ -133,7 +133,7 @@ async function findWriters(run: Run, { host, path }: Volume): Promise<readonly W
   const found = [...nodes].map(async node => {
     const output = await tryReadOn(run, node, writersScript({ folder: node === host ? path : undefined, nfs }))
     const cgroups = output?.split('\n').filter(Boolean) ?? []
-    return cgroups.length > 0 ? [{ node: await run.hostWriter(node), cgroups }] : []
+    return cgroups.length > 0 ? [{ node: await run.hosts.writer(node), cgroups }] : []
   })
   return (await Promise.all(found)).flat()
 }
