@@ -1,6 +1,5 @@
-import { copyFile, cp, lstat, lutimes, mkdir, mkdtemp, readdir, readFile } from 'node:fs/promises'
+import { chmod, copyFile, cp, lstat, lutimes, mkdir, mkdtemp, readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
 import { defineFact } from '../../engine/play/roles/fact.ts'
 import { identify } from '../../engine/process/identity.ts'
@@ -11,7 +10,8 @@ import { loadImage } from './archive.ts'
 import { BuildCache } from './build-cache.ts'
 import { buildOptions, withProgress } from './buildah.ts'
 import { compressLayers } from './compress.ts'
-import { buildContext, type ImageBuild, type ImageContext } from './context.ts'
+import { buildContext, type ImageBuild, type ImageContext, isBundled } from './context.ts'
+import { withParents } from './context-files.ts'
 import type { BaseImage } from './dockerfile.ts'
 import { buildDockerfile } from './dockerfile-build.ts'
 import type { ImageCache } from './image-cache.ts'
@@ -102,9 +102,9 @@ async function buildFromBaseImages(
     if (folder !== undefined) bases.set(base.reference, folder)
   }
   const text = await readFile(request.dockerfile, 'utf8')
-  const isShipped = bundledFolders.some(folder => request.dockerfile.startsWith(folder))
+  // Users do not edit the bundled images, so their layers are not worth the disk space.
   // buildah loses the SHELL setting between the layers of an OCI image.
-  const layerKey = isShipped || /^\s*SHELL\b/im.test(text) ? undefined : request.tag
+  const layerKey = isBundled(request.dockerfile) || /^\s*SHELL\b/im.test(text) ? undefined : request.tag
   const cache = layerFolder === undefined ? undefined : new BuildCache(layerFolder)
   await withProgress(emit, request.name, onStep =>
     buildDockerfile(
@@ -114,9 +114,6 @@ async function buildFromBaseImages(
     ),
   )
 }
-
-/** Users do not edit the bundled images, so their layers are not worth the disk space. */
-const bundledFolders = ['../../images/', './'].map(path => fileURLToPath(new URL(path, import.meta.url)))
 
 /** The builds that an image needs on this machine. */
 export const buildsFor = (context: ImageContext): readonly ImageContext[] =>
@@ -170,14 +167,21 @@ async function prepareContext(context: ImageContext, into: string, environment: 
   for (const entry of await readdir(into, { recursive: true })) await lutimes(join(into, entry), 1, 1)
 }
 
+/** Keeps the modes of files and folders. Those of a bundled image are readable by all, whatever the checkout's umask. */
 export async function copyContext({ folder, files }: ImageContext, into: string): Promise<void> {
   await mkdir(into, { recursive: true })
-  for (const file of files) {
-    const [from, to] = [join(folder, file), join(into, file)]
-    // A folder is listed if it is empty, or if all its files are ignored.
-    if ((await lstat(from)).isDirectory()) await mkdir(to, { recursive: true })
+  const modes = new Map<string, number>()
+  for (const path of withParents(files)) {
+    const from = join(folder, path)
+    const to = join(into, path)
+    const stats = await lstat(from)
+    if (stats.isDirectory()) await mkdir(to, { recursive: true })
     else await cp(from, to, { verbatimSymlinks: true })
+    const readable = stats.mode & 0o111 ? 0o755 : 0o644
+    if (!stats.isSymbolicLink()) modes.set(to, (stats.mode & 0o7777) | (isBundled(folder) ? readable : 0))
   }
+  // Last, because a folder may be read-only.
+  for (const [path, mode] of modes) await chmod(path, mode)
 }
 
 async function unpack({ blobs: [_config, ...layers] }: Image, into: string): Promise<void> {

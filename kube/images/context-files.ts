@@ -39,6 +39,16 @@ export function listContext(
   return files.toSorted((one, other) => Buffer.compare(Buffer.from(one), Buffer.from(other)))
 }
 
+/** The paths and the folders that contain them, each folder before its content. */
+export function withParents(paths: readonly string[]): readonly string[] {
+  const all = new Set<string>()
+  for (const path of paths) {
+    for (const { index } of path.matchAll(/\//g)) all.add(path.slice(0, index))
+    all.add(path)
+  }
+  return [...all]
+}
+
 export const isPattern = (source: string): boolean => /[*?[]/.test(source)
 
 /** Whether a source of `COPY` matches anything in a folder. `**` and classes such as `[a-z]` may match too much. */

@@ -1,9 +1,12 @@
+import { chmodSync, lstatSync, type PathLike, type Stats } from 'node:fs'
 import { chmod, mkdir, rename, rm, symlink, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
 import { write, writeFiles } from '../../engine/testing/files.ts'
 import { useEmptyFolder, writeFolder } from '../../engine/testing/scratch.ts'
-import { buildContext, type ImageBuild, imageContext } from './context.ts'
+import { buildContext, bundledExecutables, type ImageBuild, imageContext } from './context.ts'
+
+vi.mock('node:fs', { spy: true })
 
 const folder = useEmptyFolder()
 const read = () => imageContext('demo', 'linux/amd64', folder)
@@ -122,8 +125,45 @@ test('the recipe of a base image changes the tag, and its place in the Dockerfil
 const build = (more: Partial<ImageBuild> = {}) =>
   buildContext({ name: 'demo', folder, dockerfile: join(folder, 'docker/web'), ...more }, 'linux/amd64')
 
-test('the tag is the one that release c265968 gave', () => {
-  expect(tag()).toBe('16972cf20594effe')
+test('the tag that release c265968 gave is still known', () => {
+  expect(read().tagWithoutModes).toBe('16972cf20594effe')
+})
+
+test.each([
+  ['src/main', 0o600, 0o644],
+  ['src', 0o755, 0o777],
+  ['src', 0o777, 0o1777],
+])("the mode of %s changes the tag of a user's image", (path, before, after) => {
+  writeFiles(folder, { 'docker/web': 'FROM scratch\nCOPY src /' })
+  const tagsAt = (mode: number): readonly string[] => {
+    chmodSync(join(folder, path), mode)
+    return [tag(), build().tag]
+  }
+  const first = tagsAt(before)
+  expect(new Set([...first, ...tagsAt(after)]).size).toBe(4)
+  expect(tagsAt(before)).toEqual(first)
+})
+
+test.each<[string, (mode: number) => number]>([
+  ['the umask 077', mode => mode & ~0o077],
+  ['the umask 002', mode => mode | 0o020],
+  ['0777 for every file', mode => mode | 0o777],
+])('a checkout with %s has the same tags of bundled images', async (_, change) => {
+  const real = await vi.importActual<typeof import('node:fs')>('node:fs')
+  const images = join(imageContext('probe', 'linux/amd64').folder, '..')
+  const files = real
+    .readdirSync(images, { recursive: true, encoding: 'utf8' })
+    .filter(file => !file.includes('node_modules') && real.lstatSync(join(images, file)).isFile())
+  const executables = files.filter(file => real.lstatSync(join(images, file)).mode & 0o100)
+  expect(executables.toSorted(), 'bundledExecutables in context.ts').toEqual(bundledExecutables)
+
+  const readTags = () => ['fullstack/postgres', 'gitops', 'ingress'].map(path => imageContext(path, 'linux/amd64').tag)
+  const tags = readTags()
+  const lstatChanged = (path: PathLike): Stats => {
+    const stats = real.lstatSync(path)
+    return Object.assign(stats, { mode: change(stats.mode) })
+  }
+  vi.mocked(lstatSync).withImplementation(lstatChanged as typeof lstatSync, () => void expect(readTags()).toEqual(tags))
 })
 
 test('links are hashed by their text, and empty folders stay', async () => {

@@ -1,11 +1,11 @@
 import { createHash } from 'node:crypto'
 import { closeSync, existsSync, lstatSync, openSync, readFileSync, readlinkSync, readSync, statSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { usageError } from '../../engine/errors.ts'
 import type { SavedImage } from './archive.ts'
 import { findMirrorBaseImage, recipeOf } from './base-images.ts'
-import { listContext } from './context-files.ts'
+import { listContext, withParents } from './context-files.ts'
 import {
   type BaseImage,
   contextSources,
@@ -28,6 +28,8 @@ export interface ImageContext extends ImageSource, ImageBuild {
   readonly tag: string
   /** Set if `tag` is that of an earlier build, which the lab keeps: the tag that these sources would get. */
   readonly currentTag?: string
+  /** Set for a user's image: the tag that releases up to 0.8.0 gave to these sources, whatever their modes. */
+  readonly tagWithoutModes?: string
   /** Set if this build needs a download: the build that a lab gets without it. See released.ts. */
   readonly fallback?: ImageContext
   /** Images that the build takes from a registry; none if it is `FROM scratch`. */
@@ -44,6 +46,20 @@ export interface ImageContext extends ImageSource, ImageBuild {
 const buildVersion = '1'
 
 const imagesFolder = fileURLToPath(new URL('../../images', import.meta.url))
+const bundledFolders = [`${imagesFolder}/`, fileURLToPath(new URL('./', import.meta.url))]
+
+/** Whether a file or folder belongs to one of andamio's own images. */
+export const isBundled = (path: string): boolean => bundledFolders.some(folder => `${path}/`.startsWith(folder))
+
+/** The executable files in images/, for a checkout on a file system that shows every file as 0777. */
+export const bundledExecutables: readonly string[] = [
+  'file-manager/client/clienteFileManager.mjs',
+  'fullstack/postgres/backup.sh',
+  'fullstack/postgres/restore.sh',
+  'fullstack/postgres/start.sh',
+  'gitops/new-repository',
+  'microservicios/rabbitmq/start.sh',
+]
 
 /**
  * Reads and hashes the folder of a system's image; builds nothing. `path` may name a nested folder, whose image has
@@ -135,8 +151,8 @@ export const repositoryName = (path: string): string =>
     .replace(/^[._-]+|[._-]+$/g, '')
 
 /**
- * The hash covers names, contents and execute bits of files, the platform, and the recipes of base images that we make.
- * It leaves out owners and times.
+ * The hash covers names, contents and modes, the platform, and the recipes of base images that we make. It leaves out
+ * owners and times. Of a bundled image's modes, it covers only the execute bit, so that every checkout has the same tags.
  */
 function addTag(context: Omit<ImageContext, 'tag'>, extraInputs: readonly string[]): ImageContext {
   const { folder, platform, files, bases } = context
@@ -144,8 +160,18 @@ function addTag(context: Omit<ImageContext, 'tag'>, extraInputs: readonly string
   for (const path of files.filter(affectsTag)) hash.update(JSON.stringify([path, ...fingerprint(join(folder, path))]))
   const recipes = bases.flatMap(({ reference }) => findMirrorBaseImage(reference) ?? []).flatMap(recipeOf)
   for (const part of [...extraInputs, ...recipes]) hash.update(JSON.stringify([part]))
-  return { ...context, tag: hash.digest('hex').slice(0, 16) }
+  const tag = hash.copy().digest('hex').slice(0, 16)
+  if (isBundled(folder)) return { ...context, tag }
+  for (const path of listHashed(context)) {
+    const stats = lstatSync(path)
+    hash.update(JSON.stringify([stats.isSymbolicLink() ? 'link' : stats.mode & 0o7777]))
+  }
+  return { ...context, tag: hash.digest('hex').slice(0, 16), tagWithoutModes: tag }
 }
+
+/** Absolute paths of the files and folders whose modes are part of the tag of a user's image. */
+export const listHashed = ({ folder, files }: Pick<ImageContext, 'folder' | 'files'>): readonly string[] =>
+  withParents(files.filter(affectsTag)).map(path => join(folder, path))
 
 const chunk = Buffer.allocUnsafe(256 * 1024)
 
@@ -160,5 +186,10 @@ function fingerprint(path: string): readonly unknown[] {
   } finally {
     closeSync(file)
   }
-  return [(stats.mode & 0o111) !== 0, hash.digest('hex')]
+  return [isExecutable(path, stats.mode), hash.digest('hex')]
 }
+
+const isExecutable = (path: string, mode: number): boolean =>
+  (mode & 0o777) === 0o777 && isBundled(path)
+    ? bundledExecutables.includes(relative(imagesFolder, path))
+    : (mode & 0o111) !== 0

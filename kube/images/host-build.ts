@@ -1,6 +1,6 @@
 // Builds an image with buildah on a host of the lab, and pushes it from there.
 
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, readFile, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { create as createTar } from 'tar'
@@ -15,6 +15,7 @@ import { hasCode, needsLogin, outputOf, pullFailed, registryOf, retryPull } from
 import { adaptDockerfile, type BuildStep, buildOptions, followBuild, unshareCommand } from './buildah.ts'
 import { buildContext, type ImageContext } from './context.ts'
 import type { BaseImage } from './dockerfile.ts'
+import { removeStore } from './store.ts'
 
 export interface BuilderHost {
   readonly on: HostWriter
@@ -61,7 +62,7 @@ export async function buildOnHost(builder: BuilderHost, image: ImageContext, to:
   } catch (error) {
     throw await explainExhaustion(builder, image, error)
   } finally {
-    await rm(folder, { recursive: true, force: true })
+    await removeStore(folder)
   }
 }
 

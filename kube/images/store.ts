@@ -160,8 +160,13 @@ export const sandboxCommand = (
 export const sandboxAdvice =
   'Install rootlesskit, uidmap, slirp4netns and pivot_root (in util-linux-extra), and permit user namespaces: docs/guides/local.md.'
 
-/** Removes a folder with a store of buildah. Without root, some of its files belong to the user's subordinate ids. */
+/**
+ * Removes a folder with a store of buildah, or with a copy of a build context. Without root, some files of a store belong
+ * to the user's subordinate ids, and a context may have read-only folders.
+ */
 export async function removeStore(folder: string): Promise<void> {
   const remove = () => rm(folder, { recursive: true, force: true })
-  await remove().catch(() => runProgram('buildah', ['unshare', 'rm', '-rf', '--', folder]).then(remove))
+  await remove()
+    .catch(() => runProgram('buildah', ['unshare', 'rm', '-rf', '--', folder]).then(remove))
+    .catch(() => runProgram('chmod', ['-R', 'u+rwX', folder]).then(remove))
 }

@@ -33,8 +33,10 @@ const buildLog = z.object({
    * together.
    */
   backups: z.record(z.string(), z.array(z.string())).default({}),
+  /** The user's images by name: the tag that the lab has, and the tag that its sources had. See kept-tags.ts. */
+  current: z.record(z.string(), z.object({ tag: z.string(), sources: z.string() })).optional(),
 })
-type BuildLog = z.infer<typeof buildLog>
+export type BuildLog = z.infer<typeof buildLog>
 
 const fileIn = (stateFolder: string): string => join(stateFolder, 'builds.json')
 

@@ -23,6 +23,7 @@ import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { etcdRestoredFact } from '../../kube/backup/webhooks.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
 import { buildEnvironmentFact } from '../../kube/images/build.ts'
+import { buildLogFact } from '../../kube/images/kept-tags.ts'
 import { loadedImagesFact } from '../../kube/images/loaded.ts'
 import { platformFact } from '../../kube/images/platform.ts'
 import { softwareFact } from '../../kube/lab-versions.ts'
@@ -47,6 +48,7 @@ import { buildOf, locateLab, type Recover } from '../identity/locate.ts'
 import { describeIgnoredInventory } from '../inventory/default-inventory.ts'
 import { providerFor } from '../inventory/providers.ts'
 import { credentialFacts } from '../steps/access/credentials.ts'
+import { keepUserImages } from '../steps/apps/kept-images.ts'
 import { recoverCheckpoints } from '../steps/hosts/state-folder.ts'
 import { withLabParts } from '../steps/sources/parts.ts'
 import { fillsExportFact } from '../steps/storage/export-move.ts'
@@ -76,6 +78,7 @@ const labFacts = [
   gatewayCrdsFact,
   softwareFact,
   loadedImagesFact,
+  buildLogFact,
 ]
 
 /** How a playbook was called, and where its output goes: usually a process. */
@@ -135,7 +138,11 @@ export async function runPlaybook(
     perform(
       {
         name,
-        steps: [recoverCheckpoints(mayChange && !options.check), ...withLabParts(loaded.steps)],
+        steps: [
+          recoverCheckpoints(mayChange && !options.check),
+          ...(about.editLoop && options.extra.update ? [] : [keepUserImages()]),
+          ...withLabParts(loaded.steps),
+        ],
         exclusive: mayChange,
         tells: about.tells,
         build,

@@ -9,10 +9,11 @@ import { buildEnvironmentFact } from '../../kube/images/build.ts'
 import { hasCode } from '../../kube/images/build-failures.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
 import { image, imageReference, labImageRegistry, selectImageRegistry } from '../../kube/images/image.ts'
+import { buildLogFact, chooseTag } from '../../kube/images/kept-tags.ts'
 import { platformFact } from '../../kube/images/platform.ts'
 import { releasedBuildOf } from '../../kube/images/released.ts'
 import { imageId, type LabSoftware, softwareOf } from '../../kube/lab-versions.ts'
-import { uploadRemovalFact } from '../../kube/registry/builds.ts'
+import { type BuildLog, uploadRemovalFact } from '../../kube/registry/builds.ts'
 import { systemImages } from '../../kube/systems/images.ts'
 import { selectedApp, systemsOf } from '../../kube/systems/system.ts'
 import { officialImages } from '../../kube/versions.ts'
@@ -102,8 +103,19 @@ export function withRecordedTag(recorded: LabSoftware['images'], context: ImageC
   return sources === context.tag ? { ...context, tag, currentTag: context.tag } : context
 }
 
-const asInLab = (view: RoleView, context: ImageContext): ImageContext =>
-  isRecordable(view, context) ? withRecordedTag(softwareOf(view).images, context) : context
+function asInLab(view: RoleView, context: ImageContext): ImageContext {
+  if (isRecordable(view, context)) return withRecordedTag(softwareOf(view).images, context)
+  const log = context.tagWithoutModes && view.lab.fact(buildLogFact).value
+  return log ? { ...context, tag: chooseTag(log, context) } : context
+}
+
+/** The user's images, as the build log records them. */
+export const describeUserImages = (view: RoleView): NonNullable<BuildLog['current']> =>
+  Object.fromEntries(
+    systemImages(systemsOf(view), platformOf(view), selectedApp(view))
+      .filter(({ context }) => context.tagWithoutModes)
+      .map(({ context }) => [context.name, { tag: asInLab(view, context).tag, sources: context.tag }]),
+  )
 
 /** Name by which the lab's pods pull an image. */
 export const referenceOf = (view: RoleView, context: ImageContext): string =>

@@ -1,5 +1,6 @@
 // Garbage collection of old builds. It runs after every tenth push, and when the registry's disk is nearly full.
 
+import { isDeepStrictEqual } from 'node:util'
 import { AndamioError } from '../../../engine/errors.ts'
 import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
 import { playList } from '../../../engine/play/plays/play-roles.ts'
@@ -26,7 +27,7 @@ import {
 } from '../../../kube/registry/builds.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { registry } from '../../../kube/registry/target.ts'
-import { imagesForLab } from '../../../roles/images/role.ts'
+import { describeUserImages, imagesForLab } from '../../../roles/images/role.ts'
 import { manifestObjects } from '../../../roles/manifests/role.ts'
 import { registry as registryRole } from '../../../roles/registry/role.ts'
 import { hasChangedLab } from '../../steps/cluster/network-repair.ts'
@@ -76,6 +77,7 @@ export const removeOldBuilds = (): Step =>
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
+      await recordUserImages(run)
       // Builds pushed by a restore leave the log and are never collected, because the backup may need them again.
       if (isRestore(run) && !run.options.check)
         return updateBuildLog(run.stateFolder, ({ builds }) => ({ builds: withoutCurrent(run, builds) }))
@@ -87,6 +89,15 @@ export const removeOldBuilds = (): Step =>
         await collectGarbage(run)
     },
   })
+
+/** From now on, a changed mode gives a new image even if the lab has kept one of an earlier release. */
+async function recordUserImages(run: Run): Promise<void> {
+  if (run.options.check || run.isPartial || run.options.onlyRoles) return
+  const { builds, current = {} } = await readBuildLog(run.stateFolder)
+  if (builds.length === 0) return
+  const next = { ...current, ...describeUserImages(run.view(registry.name)) }
+  if (!isDeepStrictEqual(next, current)) await updateBuildLog(run.stateFolder, () => ({ current: next }))
+}
 
 const hasCollected = (run: Run): boolean => run.changedOn(registry.name).has(keyOf(collection))
 

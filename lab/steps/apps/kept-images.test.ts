@@ -1,0 +1,89 @@
+import { chmodSync, utimesSync } from 'node:fs'
+import { join } from 'node:path'
+import { beforeEach, expect, test } from 'vitest'
+import { labOf } from '../../../engine/play/testing/lab.ts'
+import { createRun } from '../../../engine/play/testing/runs.ts'
+import { writeFiles } from '../../../engine/testing/files.ts'
+import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
+import { buildContext } from '../../../kube/images/context.ts'
+import { readBuildLog } from '../../../kube/registry/builds.ts'
+import { systemsFact } from '../../../kube/systems/system.ts'
+import { allImages, referenceOf } from '../../../roles/images/role.ts'
+import { removeOldBuilds } from '../../commands/up/old-builds.ts'
+import { keepUserImages } from './kept-images.ts'
+
+const folder = useEmptyFolder()
+const stateFolder = useEmptyFolder()
+const page = join(folder, 'html/index.html')
+const build = { name: 'web', folder, dockerfile: join(folder, 'Dockerfile') }
+const currentTag = (): string => buildContext(build, 'linux/amd64').tag
+
+/** What 0.8.0 computes for the files below. */
+const earlierTag = '060c7db5a6f91f32'
+
+/** The log as 0.8.0 writes it. */
+function logEarlierBuild(time: number): void {
+  const builds = [{ name: 'web', tag: earlierTag, digest: `sha256:${'0'.repeat(64)}`, time: new Date(time) }]
+  writeFiles(stateFolder, { 'builds.json': JSON.stringify({ builds, pushesSinceCollection: 1, backups: {} }) })
+  chmodSync(join(stateFolder, 'builds.json'), 0o600)
+}
+
+beforeEach(() => {
+  writeFiles(folder, { Dockerfile: 'FROM scratch\nCOPY html /html\n', 'html/index.html': 'hola\n' })
+  chmodSync(page, 0o600)
+  logEarlierBuild(Date.now() + 60_000)
+})
+
+/** Performs the steps of `up` that concern the log, and returns the tag that is pushed and deployed. */
+async function up({ check = false, update = false } = {}): Promise<string | undefined> {
+  const run = createRun({
+    lab: { ...labOf(['a']), groups: new Map([['registry', ['a']]]) },
+    stateFolder,
+    options: { check },
+    known: { [systemsFact]: [{ name: 'shop', vars: {}, use: () => ({ builds: { web: build } }) }] },
+  })
+  if (!update) await keepUserImages().perform(run)
+  const view = run.view('a')
+  const tag = allImages(view).find(({ name }) => name === 'web')?.tag
+  await removeOldBuilds().perform(run)
+  expect(referenceOf(view, buildContext(build, 'linux/amd64'))).toBe(`registry.lab.internal/web:${tag}`)
+  return tag
+}
+
+test('an app of 0.8.0 keeps its image, and a plan records nothing', async () => {
+  const log = await readBuildLog(stateFolder)
+  expect(await up({ check: true })).toBe(earlierTag)
+  expect(await readBuildLog(stateFolder)).toEqual(log)
+  expect([await up(), await up()]).toEqual([earlierTag, earlierTag])
+})
+
+test.each([
+  ["a file's mode", () => chmodSync(page, 0o644)],
+  ["a folder's mode", () => chmodSync(join(folder, 'html'), 0o777)],
+  ['a file', () => writeFiles(folder, { 'html/index.html': 'adiós\n' })],
+])('it gets a new image once %s changes', async (_, change) => {
+  await up()
+  change()
+  expect(await up()).toBe(currentTag())
+})
+
+test('the earlier image does not return with the earlier modes, because it may have had others', async () => {
+  await up()
+  chmodSync(page, 0o644)
+  await up()
+  chmodSync(page, 0o600)
+  expect(await up()).toBe(currentTag())
+})
+
+test('a chmod between the earlier build and the first run of this release counts, and a new checkout does not', async () => {
+  logEarlierBuild(Date.now() - 60_000)
+  expect(await up({ check: true })).toBe(earlierTag)
+  utimesSync(page, 1, 1)
+  chmodSync(page, 0o644)
+  expect(await up()).toBe(currentTag())
+})
+
+test('an update gives it a new image for good', async () => {
+  await up()
+  expect([await up({ update: true }), await up()]).toEqual([currentTag(), currentTag()])
+})
