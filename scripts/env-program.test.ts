@@ -1,6 +1,8 @@
 // `andamio env` in real shells, for labs that do not exist. test/api/env.e2e.ts has labs with a cluster.
 import { execFileSync, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, readdirSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
@@ -9,6 +11,7 @@ import { cacheFolder } from '../engine/state/folders.ts'
 import { writeFiles } from '../engine/testing/files.ts'
 import { needs, suiteNeeds } from '../engine/testing/needs.ts'
 import { useSharedFolder } from '../engine/testing/scratch.ts'
+import { writeLabRecord } from '../lab/identity/record.ts'
 
 suiteNeeds('linux', 'kubectl')
 
@@ -50,8 +53,7 @@ beforeAll(() => {
   }
 }, 120_000)
 
-test('names the lab and the next command on stderr, and creates no state folder', () => {
-  expect(messages.FIRST).toContain(`the lab ${first} (local)`)
+test('names the next command on stderr, and creates no state folder', () => {
   expect(messages.FIRST).toContain('does not exist. Build it: andamio up --inventory first.yaml')
   expect(existsSync(join(home, 'state/andamio'))).toBe(false)
 })
@@ -67,8 +69,8 @@ test.each([
   ['"$CLI" env -i <(cat first.yaml)', 'Save the inventory'],
   ['XDG_STATE_HOME=$HOME/a:b "$CLI" env -i first.yaml', 'colon'],
   ['ANDAMIO_INVENTORY=moved.yaml "$CLI" env', 'ANDAMIO_INVENTORY'],
-])('%s prints nothing to evaluate', (script, message) => {
-  expect(run(script)).toMatchObject({ status: 64, stdout: '', stderr: expect.stringContaining(message) })
+])('%s prints only its failure to evaluate', (script, message) => {
+  expect(run(script)).toMatchObject({ status: 64, stdout: '(exit 64)\n', stderr: expect.stringContaining(message) })
 })
 
 test('in another folder, kubectl says why there is no cluster, and tries no other', () => {
@@ -93,6 +95,28 @@ test("init prints commands for the new lab, not for the terminal's", { timeout: 
   expect(stdout).toContain('andamio up --inventory andamio.yaml\n')
 })
 
+test.each([
+  ['AWS does not answer', 'AWS_ACCESS_KEY_ID=test AWS_SECRET_ACCESS_KEY=test', 'has not answered'],
+  ['there are no credentials', '', 'credentials'],
+])('selects a saved lab on EC2 if %s', { timeout: 60_000 }, async (_, credentials, cause) => {
+  const silent = createServer(socket => socket.destroy()).listen(0, '127.0.0.1')
+  await once(silent, 'listening')
+  onTestFinished(() => void silent.close())
+  const state = join(home, `ec2-${cause}`)
+  const place = 'account 123456789012 at AWS, eu-west-1'
+  writeLabRecord(join(state, 'andamio/ec2'), { provider: 'ec2', region: 'eu-west-1', place })
+  writeFiles(home, {
+    'cloud.yaml': `lab: ec2\nprovider: ec2\nec2: { region: eu-west-1 }
+hosts: { cp: { groups: [control-plane], type: t3.medium } }`,
+  })
+  const endpoint = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`
+  const { stdout, stderr } = run(`unset "\${!AWS_@}"
+export AWS_EC2_METADATA_DISABLED=true AWS_ENDPOINT_URL=${endpoint} XDG_STATE_HOME="$HOME/ec2-${cause}" ${credentials}
+eval "$("$CLI" env -i cloud.yaml)" && echo "$ANDAMIO_INVENTORY"`)
+  expect(stdout, stderr).toBe(`${home}/cloud.yaml\n`)
+  expect(stderr).toMatch(new RegExp(`The lab ec2 does not answer: .*${cause}`))
+})
+
 describe.each(['bash', 'zsh'])('in %s', shell => {
   suiteNeeds(shell)
   function outputOf(script: string): string {
@@ -100,6 +124,24 @@ describe.each(['bash', 'zsh'])('in %s', shell => {
     expect(status, stderr).toBe(0)
     return stdout.trimEnd()
   }
+
+  test('a failure fails the eval, and leaves the terminal as it was', () => {
+    const failing = 'eval "$("$CLI" env --inventory practise)"'
+    expect(outputOf(`eval "$FIRST"; ${failing} && echo down || echo $?; env | sort`)).toBe(
+      `64\n${outputOf('eval "$FIRST"; env | sort')}`,
+    )
+    expect(run(`set -e; eval "$FIRST"; ${failing}; echo down`, shell)).toMatchObject({ status: 64, stdout: '' })
+  })
+
+  test('only the evaluated code announces the lab, and only if it has worked', () => {
+    expect([messages.FIRST, messages.UNSET].join()).not.toMatch(/this terminal/i)
+    expect(run('eval "$FIRST"; eval "$UNSET"', shell).stderr).toBe(
+      `In this terminal, andamio, kubectl and Helm now mean the lab ${first} (local).\nThis terminal has no lab now.\n`,
+    )
+    const { status, stderr } = run('eval "$(printenv FIRST | sed s/env.sh/moved.sh/)"', shell)
+    expect(status).not.toBe(0)
+    expect(stderr).not.toMatch(/this terminal/i)
+  })
 
   test('twice is the same as once, and a second lab replaces the first', () => {
     const once = outputOf('eval "$SECOND"; env | sort')

@@ -1,4 +1,5 @@
-/** `andamio env`. A shell evaluates its stdout, so that gets nothing but commands, and only after a success. */
+/** `andamio env`. A shell evaluates its stdout, so that gets nothing but commands. */
+import { writeSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { type ExitCode, exitCode, usageError } from '../engine/errors.ts'
 import { calledAs, programsFolder } from '../engine/inventory/called-as.mjs'
@@ -33,6 +34,8 @@ const about: About = {
 
 /** Main program of scripts/env.mjs. Returns its exit status. */
 export async function envProgram(args: readonly string[]): Promise<ExitCode> {
+  // `eval ''` would succeed, and the next command would address the lab that the terminal had before.
+  if (!process.stdout.isTTY) process.once('exit', printFailure)
   const read = readOptions('env', args, about)
   if ('help' in read) {
     process.stdout.write(read.help)
@@ -45,13 +48,16 @@ export async function envProgram(args: readonly string[]): Promise<ExitCode> {
         message: 'env changes this terminal only through eval',
         next: `eval "$(${[calledAs('env'), ...args.map(quote)].join(' ')})"`,
       })
-    if (unset) return print(['_andamio_unselect'], quiet ? [] : ['This terminal has no lab now.'])
+    if (unset) return print(['_andamio_unselect'], quiet ? undefined : 'This terminal has no lab now.')
     const found = await withStdoutOnStderr(() => findLab(read))
+    // A request that the cloud has not answered would keep this process alive.
+    setTimeout(() => process.exit(), 500).unref()
     if (typeof found === 'number') return found
     const { lab, inventory, terminal, advice, isDefault } = found
+    for (const text of advice) process.stderr.write(`${text}\n`)
     return print(
       ['_andamio_select', programsFolder, terminal.folder, terminal.kubeconfig, inventory, isDefault ? inventory : ''],
-      [...(quiet ? [] : [`In this terminal, andamio, kubectl and Helm now mean the ${lab}.`]), ...advice],
+      quiet ? undefined : `In this terminal, andamio, kubectl and Helm now mean the ${lab}.`,
     )
   })
 }
@@ -86,9 +92,22 @@ async function withStdoutOnStderr<T>(work: () => Promise<T>): Promise<T> {
   }
 }
 
-/** Prints the call of a function in env.sh. */
-function print(call: readonly string[], messages: readonly string[]): ExitCode {
-  process.stdout.write(`. ${quote(join(programsFolder, '../env.sh'))} &&\n${call.map(quote).join(' ')}\n`)
-  for (const message of messages) process.stderr.write(`${message}\n`)
+/** Prints the call of a function in env.sh. The shell prints the announcement, and only if that call has succeeded. */
+function print(call: readonly string[], announcement: string | undefined): ExitCode {
+  const commands = [
+    `. ${quote(join(programsFolder, '../env.sh'))}`,
+    call.map(quote).join(' '),
+    ...(announcement ? [`printf '%s\\n' ${quote(announcement)} >&2`] : []),
+  ]
+  process.stdout.write(`${commands.join(' &&\n')}\n`)
   return exitCode.done
+}
+
+/** Gives `eval` the status of this process, also after a crash. */
+function printFailure(status: number): void {
+  try {
+    if (status !== 0) writeSync(process.stdout.fd, `(exit ${status})\n`)
+  } catch {
+    // The reader has closed stdout.
+  }
 }

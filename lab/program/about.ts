@@ -38,6 +38,8 @@ export interface Traits extends RunTraits {
   readonly removesLab?: boolean
   /** The command must stay fast, and work without the apps' files. */
   readonly ignoresApps?: boolean
+  /** The command works from the saved state if the cloud does not answer at once. */
+  readonly waitsForNoCloud?: boolean
   /** Without an inventory, it chooses the one that `up --check` would. */
   readonly choosesAsUp?: boolean
   /** The command that finishes an interrupted run, if the original command must not be repeated. */

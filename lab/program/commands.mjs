@@ -61,7 +61,7 @@ export const commands = {
   ...group('Access', {
     env: {
       ...script('give this terminal its lab, for andamio, kubectl and Helm', 'env-program.ts'),
-      traits: { ignoresApps: true, choosesAsUp: true },
+      traits: { ignoresApps: true, choosesAsUp: true, waitsForNoCloud: true },
     },
     ssh: playbook('open a shell on a host', () => import('../steps/access/login.ts'), { ignoresApps: true }),
     'ssh-config': playbook(

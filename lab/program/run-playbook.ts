@@ -43,6 +43,7 @@ import { builderFact } from '../../roles/images/builder.ts'
 import { healthOnlyFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { backupsOf } from '../commands/backup/loss-prompt.ts'
+import { limitCloudWaits } from '../commands/env/cloud.ts'
 import { adviseRecovery } from '../commands/status/recovery.ts'
 import { buildOf, locateLab, type Recover } from '../identity/locate.ts'
 import { describeIgnoredInventory } from '../inventory/default-inventory.ts'
@@ -170,7 +171,10 @@ export async function runPlaybook(
         facts: [...labFacts, ...credentialFacts(loaded.systems)],
         known: initialFacts(loaded, options),
         filesChanged: round?.filesChanged,
-        provider: context => providerFor(context, loaded.systems),
+        async provider(context) {
+          const provider = await providerFor(context, loaded.systems)
+          return traits.waitsForNoCloud ? limitCloudWaits(provider, context.lab) : provider
+        },
         connect: (context, signal) =>
           createConnector(context, { options, retrySeconds, optional, withExecLog, signal, round }),
         ...createAnswerRecorder(environment.env.ANDAMIO_RECORD_ANSWERS),

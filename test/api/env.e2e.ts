@@ -113,8 +113,8 @@ await playbook('refresh', { summary: '', readOnly: true }, ({ phases }) =>
   for (const path of [cached, join(folder, 'bin')]) mkdirSync(path, { recursive: true })
   writeFileSync(join(folder, 'bin/kubectl'), '#!/bin/sh\necho Client Version: v1.32.4\n', { mode: 0o755 })
   symlinkSync(one.program('kubectl'), join(cached, 'kubectl'))
-  env.ONE = await outputOf('"$CLI" env --inventory ../one.yaml')
-  env.TWO = await outputOf('"$CLI" env --inventory ../two.yaml')
+  env.ONE = await outputOf('"$CLI" env --quiet --inventory ../one.yaml')
+  env.TWO = await outputOf('"$CLI" env --quiet --inventory ../two.yaml')
 })
 
 test.each([
@@ -205,7 +205,7 @@ test('a terminal of a removed lab does not reach the lab that has taken its name
 
 test('env also selects a lab that does not answer', async () => {
   await Promise.all(cleanups.splice(0).map(cleanup => cleanup()))
-  expect(await run('"$CLI" env -i ../one.yaml')).toMatchObject({
+  expect(await run('"$CLI" env --quiet -i ../one.yaml')).toMatchObject({
     code: 0,
     stdout: `${env.ONE}\n`,
     stderr: expect.stringContaining('The lab one does not answer'),
