@@ -85,14 +85,17 @@ class TransientError extends Error {}
 
 const isRetryableStatus = (status = 0): boolean => status === 408 || status >= 500
 
-const isOffline = ({ code }: NodeJS.ErrnoException): boolean => code === 'EAI_AGAIN' || code === 'ENETUNREACH'
+const isOffline = ({ code }: NodeJS.ErrnoException): boolean =>
+  ['EAI_AGAIN', 'ENETUNREACH', 'ENETDOWN', 'EADDRNOTAVAIL'].includes(code ?? '')
 
 /** Certificate, unknown-host and authentication errors are permanent, so they are not retried. */
 const isTransient = (error: unknown): boolean =>
   error instanceof ProxyRefused
     ? isRetryableStatus(error.status)
     : error instanceof TransientError ||
-      /^E(CONN\w+|TIMEDOUT|PIPE|AI_AGAIN|(HOST|NET)UNREACH)$/.test((error as NodeJS.ErrnoException).code ?? '')
+      /^E(CONN\w+|TIMEDOUT|PIPE|AI_AGAIN|(HOST|NET)(UNREACH|DOWN)|ADDRNOTAVAIL)$/.test(
+        (error as NodeJS.ErrnoException).code ?? '',
+      )
 
 function watchProgress(): { readonly stalled: AbortSignal; onProgress(): void; stop(): void } {
   const stalled = new AbortController()

@@ -1,5 +1,5 @@
 // A save restarts the hosts, and a kubelet never starts the containers of a pod with `restartPolicy: Never` again.
-import { unlessAborted } from '../../../engine/connection/failures.ts'
+import { unlessAborted, withTimeout } from '../../../engine/connection/failures.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
@@ -31,7 +31,7 @@ const lookupLimitSeconds = 15
 /** Asks on a terminal and warns in a script, also in a protected lab: that must not keep its data from being saved. */
 export async function confirmEndedPods(run: Run, restartedHosts: readonly string[]): Promise<void> {
   if (restartedHosts.length === 0 || !run.lab.groups.get(controlPlaneGroup)?.length) return
-  const limit = AbortSignal.any([run.signal, AbortSignal.timeout(lookupLimitSeconds * 1000)])
+  const limit = withTimeout(run.signal, lookupLimitSeconds * 1000)
   const pods = await unlessAborted(limit, listPods(run), () => undefined).catch(() => {
     run.signal.throwIfAborted()
     run.warnOnce('The cluster does not answer. If it has pods with restartPolicy: Never, the restart ends them.')

@@ -1,5 +1,5 @@
 // A checkpoint may be of a broken lab. So a start waits only for the parts of the cluster that worked at the save.
-import { unlessAborted } from '../../../engine/connection/failures.ts'
+import { unlessAborted, withTimeout } from '../../../engine/connection/failures.ts'
 import { AndamioError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { parseCertificate } from '../../../engine/pki/renewal.ts'
@@ -83,7 +83,7 @@ const lookupLimitSeconds = 30
 /** What does not answer in time counts as not working: a broken lab is saved too. */
 export async function listWorkingParts(run: Run): Promise<readonly string[]> {
   if (run.options.check || !hasControlPlane(run)) return []
-  const limit = AbortSignal.any([run.signal, AbortSignal.timeout(lookupLimitSeconds * 1000)])
+  const limit = withTimeout(run.signal, lookupLimitSeconds * 1000)
   const inTime = <T>(work: Promise<T>): Promise<T> => unlessAborted(limit, work, () => undefined)
   const working: string[] = []
   await withPlay(run, 'Note what works', [cluster.name], async () => {

@@ -1,5 +1,5 @@
 /** Finds data that exists only in pods, for the commands that may delete them. */
-import { unlessAborted } from '../../../engine/connection/failures.ts'
+import { unlessAborted, withTimeout } from '../../../engine/connection/failures.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
@@ -40,7 +40,7 @@ export const askToStopNodes = (): Step =>
       const isEvicting = running(controlPlaneGroup).some(host => !run.takesPart(host))
       if (!run.provider.stop || nodes.length === 0 || !isEvicting) return
 
-      const limit = AbortSignal.any([run.signal, AbortSignal.timeout(lookupLimitSeconds * 1000)])
+      const limit = withTimeout(run.signal, lookupLimitSeconds * 1000)
       const losses = await unlessAborted(limit, findEvictionLosses(run, nodes), () => undefined).catch(() => {
         run.signal.throwIfAborted()
         run.remind(
