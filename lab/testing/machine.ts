@@ -18,6 +18,7 @@ import { DockerClient, docker } from '../../providers/docker/client.ts'
 import { dockerProvider } from '../../providers/docker/provider.ts'
 import { FakeDocker } from '../../providers/docker/testing/fake-docker.ts'
 import { ec2Provider } from '../../providers/ec2/provider.ts'
+import { realClock } from '../../providers/ec2/retry.ts'
 import { localProvider } from '../../providers/local/provider.ts'
 import { MultipassClient } from '../../providers/multipass/client.ts'
 import { multipassProvider } from '../../providers/multipass/provider.ts'
@@ -156,7 +157,12 @@ export class TestMachine {
         const sleep = async (milliseconds: number): Promise<void> => {
           skipped += milliseconds
         }
-        const clock = { now: () => Date.now() + skipped, monotonic: () => performance.now() + skipped, sleep }
+        const clock = {
+          ...realClock,
+          now: () => Date.now() + skipped,
+          monotonic: () => performance.now() + skipped,
+          sleep,
+        }
         const { firstLogin: _, ...provider } = ec2Provider(context, { table: [], clock, isReachable: async () => true })
         return provider
       }

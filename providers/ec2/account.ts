@@ -1,8 +1,8 @@
 import type { InternetGateway, RouteTable, Subnet, Vpc } from '@aws-sdk/client-ec2'
-import { AndamioError } from '../../engine/errors.ts'
 import { backoff, notYet, type Polling, pollUntil } from '../../engine/process/poll.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type CallName, type Ec2Api, findAccountId } from './api.ts'
+import { Requests } from './requests.ts'
 import {
   type InstanceInfo,
   idTag,
@@ -16,8 +16,7 @@ import {
   toSecurityGroupInfo,
   zoneTag,
 } from './resource-info.ts'
-import { type Clock, withRetries } from './retry.ts'
-import { serviceError } from './service-error.ts'
+import type { Clock } from './retry.ts'
 
 /** A value with the sequence number of the read that returned it. */
 interface Snapshot<T> {
@@ -112,7 +111,7 @@ export class Account {
   /** Instances that RunInstances returned in this run and EC2 does not list yet, by id. */
   readonly #launched = new Map<string, InstanceInfo>()
   readonly #options: AccountOptions
-  #api: Ec2Api | undefined
+  readonly #requests: Requests
   /** For a plan without access to AWS: every listing is empty, and sends no request. */
   isAssumedEmpty = false
 
@@ -121,6 +120,10 @@ export class Account {
     this.region = options.region
     this.lab = options.lab
     this.clock = options.clock
+    this.#requests = new Requests({
+      ...options,
+      onRetry: (what, limitSeconds, detail) => this.#reportWait({ who: this.lab, what, limitSeconds }, detail),
+    })
     const filters = { Filters: labFilters(options.lab) }
     this.instances = new CachedRead(async () => {
       const pages = await this.pages('describeInstances', (api, NextToken) =>
@@ -163,27 +166,11 @@ export class Account {
    * call that may have been carried out, because it would take effect twice.
    */
   async call<T>(name: CallName, send: (api: Ec2Api) => Promise<T>, { once = false } = {}): Promise<T> {
-    this.#api ??= this.#options.open(this.region)
-    const api = this.#api
-    const { clock, region, signal } = this.#options
-    const onRetry = (what: string, limitSeconds: number, detail: string) =>
-      this.#reportWait({ who: this.lab, what, limitSeconds }, detail)
     const writes = !/^(describe|get)/.test(name)
     const retryableCodes = this.#options.ownNetwork ? notFoundYetWithVpc : notFoundYet
     const notFoundCodes = acceptsNotFound.test(name) ? undefined : retryableCodes
     try {
-      return await withRetries(name, () => send(api), {
-        clock,
-        region,
-        signal,
-        onRetry,
-        once,
-        isReadOnly: !writes,
-        notFoundCodes,
-      })
-    } catch (error) {
-      if (error instanceof AndamioError || signal?.aborted) throw error
-      throw serviceError(error, name, region)
+      return await this.#requests.send(name, send, { once, isReadOnly: !writes, notFoundCodes })
     } finally {
       if (writes)
         for (const cachedRead of [this.instances, this.groups, this.keys, this.network]) cachedRead.invalidate()

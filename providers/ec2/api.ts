@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs'
 import type { AgentOptions } from 'node:https'
 import { rootCertificates } from 'node:tls'
 import type { EC2, EC2Client, EC2ClientConfig } from '@aws-sdk/client-ec2'
+import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
 import { createProxyAgent } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { bundleOf, finishStartup, load } from '../../engine/process/bundle.mjs'
@@ -54,14 +55,27 @@ export type Ec2Api = Pick<EC2, CallName>
 /** `runInstances` -> `RunInstances`, as in IAM and the SDK. */
 export const actionOf = (call: CallName) => (call.charAt(0).toUpperCase() + call.slice(1)) as Capitalize<CallName>
 
-/** Timeouts of one request. After a timeout it is sent again. */
 const connectMilliseconds = 10_000
-const responseMilliseconds = 60_000
+/** The comparison of two accounts is only a guard, and must leave time for the call that waits for it. */
+const accountCheckMilliseconds = 20_000
+
+interface SendOptions {
+  readonly abortSignal?: AbortSignal
+}
+
+type Method = (input: never, options?: SendOptions) => Promise<unknown>
+
+const apiOf = (method: (call: CallName) => Method): Ec2Api =>
+  Object.fromEntries(calls.map(call => [call, method(call)])) as unknown as Ec2Api
+
+/** The same API, whose calls end when the signal is aborted, and throw its reason. */
+export const withSignal = (api: Ec2Api, abortSignal: AbortSignal): Ec2Api =>
+  apiOf(call => input => (api[call] as Method)(input, { abortSignal }))
 
 /**
  * Opens the EC2 client for one region. The SDK is large, so it is loaded only here and on demand. Finds
- * credentials in the order of the AWS CLI, and uses `AWS_ENDPOINT_URL_EC2` if it is set. Retries are disabled:
- * `withRetries` does them, and reports why.
+ * credentials in the order of the AWS CLI, and uses `AWS_ENDPOINT_URL_EC2` if it is set. It has no retries and no
+ * timeout for a response: `Requests` adds both.
  */
 export function openApi(region: string): Ec2Api {
   const credentials = readEnvironmentKeys()
@@ -84,32 +98,83 @@ type Credentials = Exclude<EC2ClientConfig['credentials'], undefined>
 function createClient(region: string, credentials?: Credentials, more: Pick<EC2ClientConfig, 'logger'> = {}): Ec2Api {
   // This project decides which versions of Node it supports.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true'
+  const tls = readCaOptions()
+  const credentialRequests = new CredentialRequests(async () => (await openClient()).config.requestHandler)
   const options = {
     region,
     maxAttempts: 1,
-    requestHandler: {
-      connectionTimeout: connectMilliseconds,
-      requestTimeout: responseMilliseconds,
-      httpsAgent: readCaOptions(),
-    },
     ...(credentials ? { credentials } : {}),
-    // Passed on to the code that reads the profile.
+    // Passed on to the code that reads the profile, and to the clients that fetch credentials: STS, SSO and Sign-In.
     mfaCodeProvider: async (serial: string) => {
       throw mfaRequired(region, serial)
     },
+    clientConfig: { maxAttempts: 1, requestHandler: credentialRequests },
     ...more,
   }
-  let client: EC2Client | undefined
-  const method = (call: CallName) => async (input: never) => {
-    const sdk = await loadSdk()
-    const agent = client ? undefined : await createProxyAgent({ ...options.requestHandler.httpsAgent, keepAlive: true })
-    const requestHandler = { ...options.requestHandler, ...(agent && { httpAgent: agent, httpsAgent: agent }) }
-    // `clientConfig` is for the clients that fetch credentials, such as that of SSO.
-    client ??= new sdk.EC2Client({ ...options, requestHandler, ...(agent && { clientConfig: { requestHandler } }) })
-    const Command: new (input: never) => unknown = sdk[`${actionOf(call)}Command`]
-    return client.send(new Command(input) as never)
+  const create = async (): Promise<EC2Client> => {
+    const [sdk, agent] = await Promise.all([loadSdk(), createProxyAgent({ ...tls, keepAlive: true })])
+    const agents = agent ? { httpAgent: agent, httpsAgent: agent } : { httpsAgent: tls }
+    return new sdk.EC2Client({ ...options, requestHandler: { connectionTimeout: connectMilliseconds, ...agents } })
   }
-  return Object.fromEntries(calls.map(call => [call, method(call)])) as unknown as Ec2Api
+  let opened: Promise<EC2Client> | undefined
+  const openClient = (): Promise<EC2Client> => {
+    opened ??= create()
+    return opened
+  }
+  return apiOf(call => async (input, sendOptions = {}) => {
+    const { abortSignal } = sendOptions
+    const [sdk, client] = await Promise.all([loadSdk(), openClient()])
+    const Command: new (input: never) => unknown = sdk[`${actionOf(call)}Command`]
+    try {
+      // The SDK ignores the signal while it waits for credentials.
+      return await unlessAborted(abortSignal, client.send(new Command(input) as never, sendOptions), noop)
+    } catch (error) {
+      if (!abortSignal?.aborted) throw credentialRequests.explain(error)
+      credentialRequests.abort()
+      // After a change of network all pooled connections are dead, and each would cost another timeout.
+      client.config.requestHandler.destroy?.()
+      throw abortSignal.reason
+    }
+  })
+}
+
+type RequestHandler = EC2Client['config']['requestHandler']
+
+/**
+ * The HTTP handler of the clients that fetch credentials. The SDK gives some of them no timeout and no proxy, lets every
+ * later call wait for a request that has stalled, and reports a network error as missing credentials.
+ */
+class CredentialRequests {
+  readonly #handler: () => Promise<RequestHandler>
+  #underWay = new AbortController()
+  /** The error of the last request, if it had no response. */
+  #failure: unknown
+
+  constructor(handler: () => Promise<RequestHandler>) {
+    this.#handler = handler
+  }
+
+  async handle(request: never): Promise<unknown> {
+    const { signal: abortSignal } = this.#underWay
+    try {
+      const response = await (await this.#handler()).handle(request, { abortSignal })
+      this.#failure = undefined
+      return response
+    } catch (error) {
+      this.#failure = error
+      throw error
+    }
+  }
+
+  abort(): void {
+    this.#underWay.abort()
+    this.#underWay = new AbortController()
+  }
+
+  /** Replaces an error about credentials with the network error that caused it. */
+  explain(error: unknown): unknown {
+    return (error as Error).name === 'CredentialsProviderError' ? (this.#failure ?? error) : error
+  }
 }
 
 type Sdk = typeof import('./sdk.ts')
@@ -160,7 +225,8 @@ function readEnvironmentKeys() {
  * would be created again in the other. If either account cannot be determined, the keys are used.
  */
 async function refuseTwoAccounts(region: string, keys: Credentials, profile: string): Promise<void> {
-  const accountOf = (client: Ec2Api) => findAccountId(client).catch(() => undefined)
+  const accountOf = (client: Ec2Api) =>
+    findAccountId(withSignal(client, withTimeout(undefined, accountCheckMilliseconds))).catch(() => undefined)
   const [ofKeys, ofProfile] = await Promise.all([
     accountOf(createClient(region, keys)),
     // The SDK would warn on stderr that both are set.

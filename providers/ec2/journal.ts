@@ -31,9 +31,9 @@ export const visibilitySeconds = 330
  */
 export class Journal {
   readonly file: string
-  readonly #clock: Clock
+  readonly #clock: Pick<Clock, 'now'>
 
-  constructor(stateFolder: string, clock: Clock) {
+  constructor(stateFolder: string, clock: Pick<Clock, 'now'>) {
     this.file = join(stateFolder, 'ec2.json')
     this.#clock = clock
   }

@@ -9,7 +9,7 @@ import { Journal } from './journal.ts'
 import { describeInstance, describePlacementError } from './launch.ts'
 import { ec2Provider } from './provider.ts'
 import { groupTag, idTag, imageTag, labTag, tagList } from './resource-info.ts'
-import type { Clock } from './retry.ts'
+import { type Clock, realClock } from './retry.ts'
 import { serviceError } from './service-error.ts'
 import { type Ec2ErrorCode, sdkError } from './testing/error-responses.ts'
 
@@ -35,6 +35,7 @@ const state = useEmptyFolder()
 function clock(): Clock {
   let now = Date.parse('2026-11-21T12:00:00Z')
   return {
+    ...realClock,
     now: () => now,
     monotonic: () => now,
     sleep: async milliseconds => {

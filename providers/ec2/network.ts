@@ -14,6 +14,7 @@ import type { CallName, Ec2Api } from './api.ts'
 import { createOnce, type Ec2Lab, filterOwned, type Identity, labTags, requireOwned, waitUntilListed } from './lab.ts'
 import { removeAll } from './removal.ts'
 import { toTagSpecifications, zoneTag } from './resource-info.ts'
+import { LostResponseError } from './retry.ts'
 import { isServiceError } from './service-error.ts'
 
 /** How to create and remove a VPC, subnet or gateway. The part that contains it is created first. */
@@ -221,10 +222,7 @@ function networkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, undefi
     },
     async apply() {
       const [existing] = await find()
-      if (!existing && !(await waitForRequested(lab, part))) {
-        const send = await part.prepareCreate(lab)
-        await createOnce(lab, what, part.call, send, part.duplicateCode)
-      }
+      if (!existing) await createPart(lab, part)
       await waitUntilListed(lab, cachedRead, seen => seen.some(matches), what)
       const [created] = await find()
       if (created?.vpc !== undefined || !part.attach) return
@@ -259,7 +257,24 @@ function noNetworkPart(lab: Ec2Lab, part: NetworkPart): Resource<PartState, unde
   }
 }
 
-/** Waits for a part that an earlier run has requested: AWS would make a second one. */
+const mostCreateRequests = 3
+
+/** A request without a response is repeated only when its result can no longer appear. */
+async function createPart(lab: Ec2Lab, part: NetworkPart): Promise<void> {
+  for (let requests = 1; !(await waitForRequested(lab, part)); requests++) {
+    const send = await part.prepareCreate(lab)
+    try {
+      return await createOnce(lab, part.what, part.call, send, part.duplicateCode)
+    } catch (error) {
+      if (!(error instanceof LostResponseError)) throw error
+      // The request may have arrived just before its timeout.
+      lab.journal.recordRequest(part.what)
+      if (requests === mostCreateRequests) throw error
+    }
+  }
+}
+
+/** Waits for a part that was requested before: AWS would make a second one. */
 async function waitForRequested(lab: Ec2Lab, part: NetworkPart): Promise<NetworkPartInfo | undefined> {
   const limitSeconds = lab.journal.secondsLeft(part.what)
   const wait = { who: lab.name, what: `the requested ${part.what}`, limitSeconds }

@@ -12,7 +12,7 @@ import { foldersIn, labLayout } from '../../engine/state/layout.ts'
 import { createProbePredictor, ImageRecord } from '../shared/image-record.ts'
 import { loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
 import { Account, describeAccount } from './account.ts'
-import { type Ec2Api, openApi } from './api.ts'
+import { type Ec2Api, findAccountId, openApi } from './api.ts'
 import {
   billableLeftovers,
   type CostForecast,
@@ -346,6 +346,14 @@ function expiryOf({ hours }: SettingsOf<'ec2'>, own: readonly string[], keepsDat
 const checkIpUrl = 'https://checkip.amazonaws.com/'
 const limitMilliseconds = 45_000
 
+/** If the lookup fails, the network may be lost. A call to EC2 waits until it is back. */
+const findOperatorNetwork = (account: Account, signal: AbortSignal | undefined): Promise<string> =>
+  operatorNetwork(signal).catch(async () => {
+    signal?.throwIfAborted()
+    await account.call('describeSecurityGroups', findAccountId)
+    return operatorNetwork(signal)
+  })
+
 /** This machine's public address as a network: `203.0.113.7/32`. Throws `ec2-own-address-unknown`. */
 async function operatorNetwork(signal?: AbortSignal): Promise<string> {
   try {
@@ -425,7 +433,9 @@ function openLab({ lab, stateFolder, emit, signal }: ProviderContext, options: E
     zone: () => once('zone', () => chooseFirstZone(opened)),
     networks: () =>
       once('networks', () =>
-        networksOf(settings, async () => (account.isAssumedEmpty ? 'this-machine' : operatorNetwork(signal))),
+        networksOf(settings, async () =>
+          account.isAssumedEmpty ? 'this-machine' : findOperatorNetwork(account, signal),
+        ),
       ),
     once,
   }

@@ -1,16 +1,17 @@
 import { connect } from 'node:net'
 import { expect, test } from 'vitest'
+import type { Timer } from '../../engine/process/poll.ts'
 import { CachedRead } from './account.ts'
-import { type Clock, retryReason, withRetries } from './retry.ts'
+import { retryReason, withRetries } from './retry.ts'
 import { serviceError } from './service-error.ts'
+import { networkError } from './testing/error-responses.ts'
 
 /** A clock that advances only when something sleeps. */
-function clock(): Clock & { readonly slept: number[] } {
+function clock(): Timer & { readonly slept: number[] } {
   let now = 0
   const slept: number[] = []
   return {
     slept,
-    now: () => now,
     monotonic: () => now,
     sleep: async milliseconds => {
       slept.push(milliseconds)
@@ -22,7 +23,7 @@ function clock(): Clock & { readonly slept: number[] } {
 const named = (name: string, httpStatusCode = 400) =>
   Object.assign(new Error(`it is ${name}`), { name, $metadata: { httpStatusCode } })
 
-const parts = (time: Clock, reported: string[] = []) => ({
+const parts = (time: Timer, reported: string[] = []) => ({
   clock: time,
   region: 'eu-west-1',
   random: () => 1,
@@ -86,12 +87,38 @@ test('a call that is not idempotent is repeated only if it was certainly not car
   await expect(send('ECONNRESET', 0)).rejects.toMatchObject(reported)
 })
 
+test.each(['ENOTFOUND', 'ENETUNREACH', 'EHOSTUNREACH', 'ENETDOWN', 'EADDRNOTAVAIL'])(
+  '%s is waited out once EC2 has answered, and reported at once before that',
+  async code => {
+    const time = clock()
+    const work = async () => (time.monotonic() < 30_000 ? Promise.reject(networkError(code)) : 'made')
+    const error = await withRetries('describeVpcs', work, parts(time)).catch(thrown => thrown)
+    expect([serviceError(error, 'describeVpcs', 'eu-west-1').failure.code, time.slept]).toEqual(['ec2-not-reached', []])
+    // The request has not left the machine, so even this call can be repeated.
+    expect(await withRetries('createVpc', work, { ...parts(time), once: true, hasAnswered: () => true })).toBe('made')
+  },
+)
+
+test('a network error on an open connection leaves it unknown whether the call was carried out', async () => {
+  const lost = Object.assign(new Error('read EHOSTUNREACH'), { code: 'EHOSTUNREACH', syscall: 'read' })
+  const options = { ...parts(clock()), once: true, hasAnswered: () => true }
+  await expect(withRetries('createVpc', () => Promise.reject(lost), options)).rejects.toThrow('may have been carried')
+})
+
+test('a machine whose resolver fails from the start is reported as offline, long before the limit', async () => {
+  const time = clock()
+  const work = () => Promise.reject(networkError('EAI_AGAIN'))
+  const error = await withRetries('describeVpcs', work, parts(time)).catch(thrown => thrown)
+  expect(serviceError(error, 'describeVpcs', 'eu-west-1').failure.code).toBe('ec2-not-reached')
+  expect(time.monotonic()).toBe(31_500)
+})
+
 test('retries end after five minutes with an error that says so', async () => {
   const time = clock()
   const answer = withRetries('describeInstances', () => Promise.reject(named('InternalError', 500)), parts(time))
   await expect(answer).rejects.toMatchObject({ failure: { code: 'ec2-busy', place: /DescribeInstances/ } })
-  expect(time.now()).toBeGreaterThan(270_000)
-  expect(time.now()).toBeLessThanOrEqual(300_000)
+  expect(time.monotonic()).toBeGreaterThan(270_000)
+  expect(time.monotonic()).toBeLessThanOrEqual(300_000)
 })
 
 test.each([

@@ -1,3 +1,4 @@
+import { ProxyRefused } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { notYet, type Polling, pollUntil, realTimer, type Timer } from '../../engine/process/poll.ts'
 import { actionOf, type CallName } from './api.ts'
@@ -5,12 +6,21 @@ import { actionOf, type CallName } from './api.ts'
 export interface Clock extends Timer {
   /** Milliseconds since 1970. */
   now(): number
+  /** Starts the timer of a timeout. Returns a function that cancels it. */
+  after(milliseconds: number, expire: () => void): () => void
 }
 
-export const realClock: Clock = { ...realTimer, now: () => Date.now() }
+export const realClock: Clock = {
+  ...realTimer,
+  now: () => Date.now(),
+  after(milliseconds, expire) {
+    const timer = setTimeout(expire, milliseconds)
+    return () => clearTimeout(timer)
+  },
+}
 
 interface RetryOptions {
-  readonly clock: Clock
+  readonly clock: Pick<Clock, 'monotonic' | 'sleep'>
   readonly region: string
   readonly signal?: AbortSignal | undefined
   /** The call is not idempotent: repeat it only if it was certainly not carried out. */
@@ -19,6 +29,8 @@ interface RetryOptions {
   readonly isReadOnly?: boolean
   /** EC2's "not found" codes for resources that the lab itself created. */
   readonly notFoundCodes?: RegExp | undefined
+  /** Whether EC2 has answered any call of this run. Until then, an unknown name may be a misspelt region. */
+  hasAnswered?(): boolean
   /** Reports each retry with its reason. */
   onRetry(what: string, limitSeconds: number, detail: string): void
   /** 0 to 1, for the jitter. */
@@ -27,13 +39,17 @@ interface RetryOptions {
 
 const limitSeconds = 300
 const longestPauseSeconds = 20
+/** The limit while the resolver fails and EC2 has never answered: the machine is probably offline. */
+const firstLookupSeconds = 30
 
 /** AWS throttles the call and has not carried it out. */
 const throttled =
   /^(RequestLimitExceeded|Throttl\w*|RequestThrottled\w*|TooManyRequests\w*|EC2ThrottledException|SlowDown|BandwidthLimitExceeded|PriorRequestNotComplete|ConcurrentTagAccess)$/
 /** The call may have been carried out or not. Callers must tolerate a repetition. */
 const transient =
-  /^(InternalError|InternalFailure|ServiceUnavailable|Unavailable|ServiceError|TimeoutError|RequestTimeout\w*|ECONNRESET|ECONNREFUSED|EPIPE|ETIMEDOUT|EAI_AGAIN|NetworkingError)$/
+  /^(InternalError|InternalFailure|ServiceUnavailable|Unavailable|ServiceError|TimeoutError|AbortError|RequestTimeout\w*|ECONNRESET|ECONNREFUSED|EPIPE|ETIMEDOUT|EAI_AGAIN|NetworkingError)$/
+/** The errors of a machine that has lost its network, or of an endpoint that does not exist. */
+export const offlineCodes = /^(ENOTFOUND|ENETUNREACH|EHOSTUNREACH|ENETDOWN|EHOSTDOWN|EADDRNOTAVAIL)$/
 
 const codesOf = (error: unknown): readonly string[] => {
   const { name, code } = error as { name?: string; code?: string }
@@ -42,6 +58,26 @@ const codesOf = (error: unknown): readonly string[] => {
 
 const httpStatusOf = (error: unknown): number | undefined =>
   (error as { $metadata?: { httpStatusCode?: number } }).$metadata?.httpStatusCode
+
+export const hasResponse = (error: unknown): boolean => httpStatusOf(error) !== undefined
+
+const isThrottled = (error: unknown): boolean => codesOf(error).some(code => throttled.test(code))
+
+/** A proxy that has lost its own network answers with a server error. */
+const isOffline = (error: unknown): boolean =>
+  error instanceof ProxyRefused ? error.status >= 500 : codesOf(error).some(code => offlineCodes.test(code))
+
+/** The request failed before there was a connection. For a name with several addresses, Node has an error for each. */
+function wasNotSent(error: unknown): boolean {
+  const { syscall, errors } = error as { syscall?: string; errors?: readonly unknown[] }
+  return (
+    errors?.every(wasNotSent) ?? (error instanceof ProxyRefused || syscall === 'getaddrinfo' || syscall === 'connect')
+  )
+}
+
+/** Whether EC2 may have carried out the request that ended with this error. */
+export const mayHaveRun = (error: unknown): boolean =>
+  retryReason(error) !== undefined && !isThrottled(error) && !wasNotSent(error)
 
 /** The address that Node connected to, if the error has one. For a name with several addresses, the first. */
 function findRemoteAddress(error: unknown): string | undefined {
@@ -67,17 +103,22 @@ export function retryReason(error: unknown): string | undefined {
   const codes = codesOf(error)
   if (codes.some(code => capacityError.test(code))) return undefined
   const code = codes.find(code => !genericNames.test(code))
-  if (codes.some(code => throttled.test(code))) return `AWS throttles requests (${code})`
-  if (codes.some(code => transient.test(code)) || (httpStatusOf(error) ?? 0) >= 500)
+  if (isThrottled(error)) return `AWS throttles requests (${code})`
+  if (codes.some(code => transient.test(code)) || isOffline(error) || (httpStatusOf(error) ?? 0) >= 500)
     return `no answer (${[code ?? `HTTP ${httpStatusOf(error)}`, findRemoteAddress(error) ?? []].flat().join(', ')})`
   return undefined
 }
 
 /**
  * Retries a call with exponential backoff while AWS throttles it, does not respond, or does not know a new resource
- * yet. Other errors are thrown unchanged. After five minutes it throws `ec2-busy` or `ec2-not-shown`.
+ * yet, and while the network is lost. Other errors are thrown unchanged. After five minutes it throws `ec2-busy` or
+ * `ec2-not-shown`.
  */
-export async function withRetries<T>(call: CallName, work: () => Promise<T>, options: RetryOptions): Promise<T> {
+export async function withRetries<T>(
+  call: CallName,
+  work: (secondsLeft: number) => Promise<T>,
+  options: RetryOptions,
+): Promise<T> {
   const { clock, signal, region, once = false, isReadOnly = false, notFoundCodes, random = Math.random } = options
   if (!isReadOnly) signal?.throwIfAborted()
   const action = actionOf(call)
@@ -90,31 +131,46 @@ export async function withRetries<T>(call: CallName, work: () => Promise<T>, opt
   }
   const giveUp = ({ why, error, notFoundCode }: FailedAttempt) =>
     (notFoundCode ? notFoundError : timeoutError)(action, region, why, error)
-  return pollUntil<T, FailedAttempt>({ ...polling, timeoutError: giveUp }, async () => {
+  return pollUntil<T, FailedAttempt>({ ...polling, timeoutError: giveUp }, async secondsLeft => {
     try {
-      return await work()
+      return await work(secondsLeft)
     } catch (error) {
+      if (!options.hasAnswered?.() && isUnreachableAtStart(error, limitSeconds - secondsLeft)) throw error
       const notFoundCode = notFoundCodes && codesOf(error).find(code => notFoundCodes.test(code))
       const why =
         notFoundCode === undefined ? retryReason(error) : `a new resource has not propagated in EC2 (${notFoundCode})`
       if (why === undefined) throw error
-      if (once && notFoundCode === undefined && !codesOf(error).some(code => throttled.test(code)))
-        throw noResponseError(action, region, why, error)
+      signal?.throwIfAborted()
+      if (once && mayHaveRun(error)) throw noResponseError(action, region, why, error)
       return notYet({ why, error, notFoundCode })
     }
   })
 }
 
+const isUnreachableAtStart = (error: unknown, seconds: number): boolean =>
+  isOffline(error) || (codesOf(error).includes('EAI_AGAIN') && seconds >= firstLookupSeconds)
+
+/** No attempt of a call had a response until the limit. */
+export class EndpointDownError extends AndamioError {
+  /** Every further call would fail too, so a probe throws this instead of reporting `unknown`. */
+  readonly fatal = true
+}
+
+/** A call that is not idempotent had no response, so the caller must look for its result. */
+export class LostResponseError extends AndamioError {}
+
 type FailedAttempt = { readonly why: string; readonly error: unknown; readonly notFoundCode: string | undefined }
 
 const timeoutError = (action: string, region: string, why: string, cause: unknown): AndamioError =>
-  new AndamioError(
+  new (hasResponse(cause) ? AndamioError : EndpointDownError)(
     {
       code: 'ec2-busy',
       message: `EC2 has not answered ${action} within ${limitSeconds / 60} minutes`,
       place: `EC2 in ${region}, ${action}`,
       cause: why,
-      next: 'Check whether something else in the account sends many requests, or AWS has an outage (health.aws.amazon.com); then run the same command again.',
+      next: hasResponse(cause)
+        ? 'Check whether something else in the account sends many requests, or AWS has an outage (health.aws.amazon.com); then run the same command again.'
+        : "Check this machine's connection to the internet, then run the same command again: it continues, and creates nothing twice.",
     },
     undefined,
     { cause },
@@ -136,7 +192,7 @@ const notFoundError = (action: string, region: string, why: string, cause: unkno
   )
 
 const noResponseError = (action: string, region: string, why: string, cause: unknown): AndamioError =>
-  new AndamioError(
+  new LostResponseError(
     {
       code: 'ec2-busy',
       message: `EC2 has not answered ${action}, which may have been carried out`,

@@ -1,23 +1,24 @@
 import { AndamioError } from '../../engine/errors.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { actionOf, type CallName } from './api.ts'
+import { hasResponse, offlineCodes } from './retry.ts'
 
 /** An EC2 error response, with a readable message. `service` is EC2's own error code. */
 export class ServiceError extends AndamioError {
   readonly service: string
   /** EC2's message, in one line. */
   readonly serviceMessage: string
-  /** EC2 itself refused: the call was not carried out. */
+  /** EC2 itself refused every attempt: the call was not carried out. */
   readonly answered: boolean
   /** Every further call would fail too, so a probe throws this instead of reporting `unknown`. */
   readonly fatal: boolean
 
-  constructor(service: string, serviceMessage: string, failure: Failure, cause: unknown) {
+  constructor(service: string, serviceMessage: string, failure: Failure, cause: unknown, answered: boolean) {
     super(failure, undefined, { cause })
     this.service = service
     this.serviceMessage = serviceMessage
     this.fatal = /credentials/.test(failure.code)
-    this.answered = (cause as { $metadata?: { httpStatusCode?: number } }).$metadata?.httpStatusCode !== undefined
+    this.answered = answered
   }
 }
 
@@ -205,7 +206,7 @@ const translations: readonly Translation[] = [
     }),
   },
   {
-    codes: /^(getaddrinfo|ENOTFOUND|EAI_AGAIN|ERR_PROXY_TUNNEL)$/,
+    codes: new RegExp(`${offlineCodes.source}|^(getaddrinfo|EAI_AGAIN|ERR_PROXY_TUNNEL)$`),
     make: context => ({
       code: 'ec2-not-reached',
       message: `Cannot reach EC2 in ${context.region}`,
@@ -247,11 +248,21 @@ const translations: readonly Translation[] = [
   },
 ]
 
-export function serviceError(error: unknown, call: CallName, region: string): ServiceError {
+interface Circumstances {
+  /** An earlier attempt of this call may have been carried out. */
+  readonly hasLostResponse?: boolean
+}
+
+export function serviceError(
+  error: unknown,
+  call: CallName,
+  region: string,
+  { hasLostResponse }: Circumstances = {},
+): ServiceError {
   const { name, message, code } = error as { name?: string; message?: string; code?: string }
-  const service = (name === 'Error' || name === 'TypeError' ? code : name) ?? code ?? 'Error'
+  const service = (/^(Aggregate|Type)?Error$/.test(name ?? '') ? code : name) ?? code ?? 'Error'
   // Messages may have several lines.
-  const serviceMessage = (message ?? String(error)).replace(/\s+/g, ' ')
+  const serviceMessage = (message || code || String(error)).replace(/\s+/g, ' ')
   const kind = translations.find(
     ({ codes, messagePattern }) => codes.test(service) && (messagePattern?.test(serviceMessage) ?? true),
   ) as Translation
@@ -260,5 +271,6 @@ export function serviceError(error: unknown, call: CallName, region: string): Se
     serviceMessage,
     kind.make({ action: actionOf(call), region, service, message: serviceMessage }),
     error,
+    hasResponse(error) && !hasLostResponse,
   )
 }

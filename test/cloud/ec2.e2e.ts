@@ -7,6 +7,7 @@ import { badInput } from '../support/ec2/bad-input.ts'
 import { bastion } from '../support/ec2/bastion.ts'
 import { endedEarly } from '../support/ec2/ended-early.ts'
 import { foreignThings } from '../support/ec2/foreign-things.ts'
+import { interruptedWhileStalled, lastingOutage, shortOutages, stalledCalls } from '../support/ec2/lost-network.ts'
 import { ownNetwork } from '../support/ec2/own-network.ts'
 import { partialStates } from '../support/ec2/partial-states.ts'
 import { posture } from '../support/ec2/posture.ts'
@@ -23,6 +24,10 @@ const rig = await Rig.start()
 
 step('a lab is planned, created, left unchanged, and removed', () => simpleLife(rig))
 step('an interrupted run reports what it leaves', () => endedEarly(rig))
+step('lost network: each kind of call stalls once', () => stalledCalls(rig))
+step('lost network: an outage of 30 s at each kind of call', () => shortOutages(rig))
+step('lost network: an outage that lasts', () => lastingOutage(rig))
+step('lost network: an interrupt during a stalled call', () => interruptedWhileStalled(rig))
 step('hosts expire by themselves', () => timeToLive(rig))
 step('a stopped lab starts again, also after its expiry', () => stopAndStart(rig))
 step("an account on AWS's free plan", () => onFreePlan(rig))

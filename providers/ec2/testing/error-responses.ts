@@ -118,3 +118,10 @@ export function sdkError(code: Ec2ErrorCode, ...names: readonly string[]): Error
   const { status, message } = errorResponse(code, ...names)
   return Object.assign(new Error(message), { name: code, $metadata: { httpStatusCode: status } })
 }
+
+/** The error of a request that cannot leave this machine, as Node's `net` and `dns` throw it. */
+export function networkError(code: string): Error {
+  const isLookup = code === 'ENOTFOUND' || code === 'EAI_AGAIN'
+  const [syscall, target] = isLookup ? ['getaddrinfo', 'ec2.eu-west-1.amazonaws.com'] : ['connect', '192.0.2.1:443']
+  return Object.assign(new Error(`${syscall} ${code} ${target}`), { code, syscall })
+}

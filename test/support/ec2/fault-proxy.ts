@@ -39,7 +39,7 @@ const sameRequest = (form: URLSearchParams): string =>
 
 /**
  * A proxy for moto that adds difficulties of AWS: idempotency tokens, slow state changes of instances, eventual
- * consistency, refusals for things in use, throttling, missing capacity, and cut connections.
+ * consistency, refusals for things in use, throttling, missing capacity, and cut or stalled connections.
  */
 export class FaultProxy {
   readonly #moto: string
@@ -47,6 +47,8 @@ export class FaultProxy {
   #faults: Faults
   #memory: Memory
   #tokens = new Map<string, Remembered>()
+  /** The last request with each token, which a repetition must not overtake. */
+  readonly #underWay = new Map<string, Promise<unknown>>()
   #cut: ((action: string) => boolean) | undefined
   /** All calls so far, in order. */
   calls: string[] = []
@@ -104,7 +106,16 @@ export class FaultProxy {
     const form = new URLSearchParams(Buffer.concat(chunks).toString())
     const action = form.get('Action') ?? ''
     this.calls.push(action)
-    const answer = await this.#answer(action, form, request)
+    const faults = this.#faults
+    const stall = faults.stalls?.(action, form)
+    if (stall === 'request') return void faults.stalled?.()
+    const token = form.get('ClientToken')
+    const answering = Promise.allSettled([this.#underWay.get(token ?? '')]).then(() =>
+      this.#answer(action, form, request),
+    )
+    if (token) this.#underWay.set(token, answering)
+    const answer = await answering
+    if (stall === 'response') return void faults.stalled?.()
     if (!dryRunOf(form) && this.#cut?.(action)) {
       response.destroy()
       return

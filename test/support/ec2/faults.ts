@@ -7,6 +7,10 @@ export interface Faults {
   readonly clock: Clock
   /** Whether this call is refused because of too many requests. */
   throttled?(action: string): boolean
+  /** Whether this call gets no answer: its request is lost, or it is carried out and its response is lost. */
+  stalls?(action: string, request: URLSearchParams): 'request' | 'response' | undefined
+  /** Called once a call has stalled. */
+  stalled?(): unknown
   /** Seconds until something new appears in lists. */
   hiddenSeconds?(): number
   /** Seconds after that until all other calls know it. */
@@ -35,6 +39,8 @@ export const freePlan = (action: string, request: URLSearchParams): ErrorRespons
 /** A clock on which five minutes pass at once: a sleep advances it. */
 export class VirtualClock implements Clock {
   #now = Date.parse('2026-11-21T12:00:00Z')
+  #stalled = 0
+  readonly #timers = new Set<{ readonly at: number; expire(): void }>()
 
   now(): number {
     return this.#now
@@ -42,6 +48,38 @@ export class VirtualClock implements Clock {
 
   monotonic(): number {
     return this.now()
+  }
+
+  /** Sleeps do not expire a timer: they take no real time, and the requests of other hosts do. */
+  after(milliseconds: number, expire: () => void): () => void {
+    const timer = { at: this.#now + milliseconds, expire }
+    this.#timers.add(timer)
+    return () => {
+      this.#timers.delete(timer)
+      this.#expireIfAllStalled()
+    }
+  }
+
+  /** Counts a request that gets no answer. Its timer expires when no other request is under way. */
+  recordStall(): void {
+    this.#stalled += 1
+    this.#expireIfAllStalled()
+  }
+
+  #expireIfAllStalled(): void {
+    if (this.#stalled === 0 || this.#stalled < this.#timers.size) return
+    this.#stalled = 0
+    void this.expireTimers()
+  }
+
+  /** Lets time pass until each timer that runs now has expired or was cancelled. */
+  async expireTimers(): Promise<void> {
+    for (const timer of [...this.#timers].sort((one, other) => one.at - other.at)) {
+      if (!this.#timers.delete(timer)) continue
+      this.#now = Math.max(this.#now, timer.at)
+      timer.expire()
+      await this.sleep(0)
+    }
   }
 
   async sleep(milliseconds: number, signal?: AbortSignal): Promise<void> {

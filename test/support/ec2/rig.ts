@@ -12,6 +12,7 @@ import { hosts, noHosts, stopHosts } from '../../../engine/play/steps/hosts.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
 import type { Description } from '../../../engine/provider/provider.ts'
 import type { Event } from '../../../engine/report/events.ts'
+import { actionOf, calls, type Ec2Api, openApi } from '../../../providers/ec2/api.ts'
 import type { OpenPort } from '../../../providers/ec2/lab.ts'
 import { ec2Provider } from '../../../providers/ec2/provider.ts'
 import { clientAt, environmentAt, region } from './client.ts'
@@ -44,6 +45,10 @@ export interface RunSpec {
    * Interrupts the run at the first call with this name, which still gets its answer, or at the first wait for a host.
    */
   readonly interruptAt?: string
+  /** Interrupts the run when it is aborted. */
+  readonly interrupt?: AbortSignal
+  /** Returns Node's error if this call cannot leave the machine. */
+  offline?(action: string, isDryRun: boolean): Error | undefined
 }
 
 /** Two hosts in different groups: every kind of resource, with few calls. Any group names are allowed here. */
@@ -135,9 +140,11 @@ export class Rig {
     return this.#run(noHosts(), inventory, spec)
   }
 
-  async #run(step: Step, inventory: string, { check = false, killAfter, interruptAt }: RunSpec): Promise<Ran> {
+  async #run(step: Step, inventory: string, spec: RunSpec): Promise<Ran> {
+    const { check = false, killAfter, interruptAt, interrupt, offline } = spec
     const lab = parseInventory('ec2.yaml', inventory, { roleVars: {} })
     const killed = new AbortController()
+    interrupt?.addEventListener('abort', () => killed.abort(new Error('interrupted')))
     const events: Event[] = []
     const emit = (event: object) => void events.push(event as Event)
     const before = this.proxy.calls.length
@@ -155,6 +162,7 @@ export class Rig {
       keepsData: ['storage'],
       spread: ['control-plane'],
       clock: this.clock,
+      ...(offline && { open: name => sometimesOffline(openApi(name), offline) }),
       isReachable: async () => {
         if (interruptAt === 'SSH') killed.abort(new Error('interrupted'))
         killed.signal.throwIfAborted()
@@ -189,7 +197,6 @@ export class Rig {
         ? [`${event.kind} ${event.id}`]
         : [],
     )
-    const calls = this.proxy.calls.slice(before)
     const blockers = events.flatMap(event =>
       event.type === 'notice' && event.entry?.kind === 'blocker' ? event.text : [],
     )
@@ -199,11 +206,23 @@ export class Rig {
       error,
       events,
       changed,
-      calls,
+      calls: this.proxy.calls.slice(before),
       reminders: [...blockers, ...run.reminders],
       earlyExitReminders,
     }
   }
+}
+
+function sometimesOffline(api: Ec2Api, offline: NonNullable<RunSpec['offline']>): Ec2Api {
+  const methods = calls.map(call => [
+    call,
+    async (input: { readonly DryRun?: boolean }, options: unknown) => {
+      const error = offline(actionOf(call), input.DryRun === true)
+      if (error) throw error
+      return Reflect.apply(api[call], api, [input, options])
+    },
+  ])
+  return Object.fromEntries(methods)
 }
 
 const failureIn = (events: readonly Event[]): unknown =>
