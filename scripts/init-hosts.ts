@@ -25,6 +25,7 @@ import {
   fitsOnNodes,
   planNodes,
 } from '../lab/inventory/resource-requests.ts'
+import { labelWorkers } from './init-labels.ts'
 
 const parse = (inventory: Document) => parseInventory(projectInventory, inventory.toString(), { roleVars: {} })
 
@@ -96,6 +97,7 @@ export function findCompactLab(inventory: Document, load: Load): readonly string
     .map(names => {
       const trial = inventory.clone()
       makeCompact(trial, names)
+      labelWorkers(trial, workloads)
       return { names, hosts: parse(trial).hosts }
     })
     .filter(({ hosts }) => workloads.every(workload => selectNodes(workload, planNodes(hosts)).length > 0))

@@ -18,6 +18,7 @@ import { chooseProvider, projectInventory } from '../lab/inventory/default-inven
 import { isReservedName } from '../lab/inventory/lab-apps.ts'
 import { envCommand } from '../lab/inventory/selected-inventory.ts'
 import { findCompactLab, findOvercommitment, isCompact, makeCompact, sizeWorkers } from './init-hosts.ts'
+import { labelWorkers, showLabels } from './init-labels.ts'
 import { runScript, scriptCommand } from './program.ts'
 
 const about = {
@@ -69,8 +70,9 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     const mayShrink = !kept && given === undefined
     const compact = mayShrink ? findCompactLab(inventory, draft) : findCompactHosts(kept, from)
     if (compact) makeCompact(inventory, compact)
+    const labelling = labelWorkers(inventory, objects)
     const size = sizeWorkers(inventory, draft, mayShrink || compact !== undefined)
-    const warnings = [...draft.warnings, ...findOvercommitment(inventory, objects)]
+    const warnings = [...draft.warnings, ...labelling.warnings, ...findOvercommitment(inventory, objects)]
     const lab = kept?.name ?? reserveLabName(name, resolve(out), ['lab', ...shipped])
     inventory.set('lab', lab)
     const apps = `${formatSection('apps', lines).join('\n')}\n`
@@ -83,6 +85,8 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     console.log(`Wrote ${out}: the lab ${lab}, with ${hosts} and\n\n${apps}`)
     if (files.size > 0) console.log(`Converted the Compose file into ${[...files.keys()].map(showPath).join(', ')}`)
     if (size) console.log(`The workers get ${size}, so that the app's pods fit.`)
+    for (const [host, labels] of labelling.labels)
+      console.log(`${host} gets ${showLabels(labels)}, for a nodeSelector.`)
     if (kept && /^ {4}(release|namespace): /m.test(apps))
       warnings.push(
         'if the earlier inventory had no `release` or `namespace`, remove them: the app would get other objects, with empty volumes',
@@ -123,7 +127,9 @@ function readShipped(name: string, folder: string): Document {
       `# yaml-language-server: $schema=${root}/lab/inventory/schema.json\n# The fields of \`apps\`: ${root}/docs/guides/apps.md\n`,
     ),
   )
-  if (document.hasIn(['vars', 'file-manager'])) document.deleteIn(['vars', 'file-manager'])
+  // These solve the assignments, so their objects have the names and ports that a student's have.
+  for (const sample of ['file-manager', 'raft'])
+    if (document.hasIn(['vars', sample])) document.deleteIn(['vars', sample])
   if (Object.keys(document.toJS().vars ?? {}).length === 0) document.delete('vars')
   return document
 }

@@ -1,7 +1,7 @@
 /** Decides which images of an app are built, and from what. */
 import { statSync } from 'node:fs'
 import { readFile, writeFile } from 'node:fs/promises'
-import { basename, join, resolve } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { usageError } from '../../engine/errors.ts'
 import type { AppEntry, ArchiveEntry, ImageEntry } from '../../engine/inventory/app-entry.ts'
 import { didYouMean } from '../../engine/suggest.ts'
@@ -49,7 +49,9 @@ export async function planBuilds(
   const containers = documents.flatMap(({ object }) => containersIn(object))
   const isComplete = findings.mistakes.length === 0
   const dockerfiles = folder ? findDockerfiles(folder) : []
-  const settled = dockerfiles.map(file => ({ ...file, declared: file.declared.filter(build => !build.isProposal) }))
+  const settled = dockerfiles
+    .filter(file => !file.isProposal)
+    .map(file => ({ ...file, declared: file.declared.filter(build => !build.isProposal) }))
   const found = groupByKey(matchDockerfiles(containers, settled), containers, [...Object.keys(images), ...pull])
   const discover = (key: string): ImageEntry => {
     const file = chooseDockerfile(key, found.get(key)?.toSorted(byLikelihood) ?? [], findings)
@@ -96,10 +98,16 @@ export async function planBuilds(
   findings.warnings.push(...findDroppedOptions(app, builds, proposals))
   const [unused] = dockerfiles
   const lacksImage = documents.some(({ object }) => containerFields(object).length > containersIn(object).length)
-  if (unused && keys.length === 0 && !app.entry.pull && !hasWarned && !lacksImage)
+  if (unused && keys.length === 0 && !app.entry.pull && !hasWarned && !lacksImage) {
+    const own = uses.find(({ image }) => !isWellKnown(image))
+    const build = { context: dirname(unused.path), dockerfile: unused.path }
+    const advice = own
+      ? `If it builds ${own.image}, add images: { ${formatImage(repositoryOf(own.image), build, app.base)} }. To pull all images,`
+      : "Check that these are the app's manifests; if so,"
     findings.warnings.push(
-      `nothing is built, although the project has ${showPath(unused.path)}. Check that these are the app's manifests; if so, add pull: []`,
+      `nothing is built, although the project has ${showPath(unused.path)}. ${advice} add pull: []`,
     )
+  }
   return builds
 }
 

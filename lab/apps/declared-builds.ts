@@ -86,6 +86,16 @@ export function findCommands(root: string, files: readonly string[], start: RegE
   })
 }
 
+/** The files and folders that the project's `kubectl apply -f` and `kubectl create -f` commands name. */
+export const findAppliedPaths = (root: string): readonly string[] =>
+  findCommands(root, listProjectFiles(root), /\bkubectl (?:-n \S+ )?(?:apply|create)/).flatMap(
+    ({ folders, expanded }) =>
+      [...expanded.join(' ').matchAll(/(?:^| )(?:-f|--filename)[= ](\S+)/g)].flatMap(([, path = '']) => {
+        const places = folders.map(folder => resolve(folder, path))
+        return places.find(place => isInside(place, root) && existsSync(place)) ?? []
+      }),
+  )
+
 /** Knows `NAME=value` of a script or Makefile and `NAME: value` of a workflow, unless a name has several values. */
 function createExpander(text: string): (words: string) => string {
   const constants = new Map<string, string | undefined>()

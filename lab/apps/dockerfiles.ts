@@ -2,8 +2,9 @@
 import { basename, dirname, join, relative } from 'node:path'
 import { type ImageBuild, readBuild } from '../../kube/images/context.ts'
 import { hasSource, isPattern } from '../../kube/images/context-files.ts'
+import { valuesAt } from '../../kube/manifest/references.ts'
 import { type Container, repositoryOf } from '../../kube/systems/images.ts'
-import { type DeclaredBuild, findDeclaredBuilds } from './declared-builds.ts'
+import { type DeclaredBuild, findDeclaredBuilds, readOrEmpty } from './declared-builds.ts'
 import { isInside, listProjectFiles } from './project.ts'
 
 export interface FoundDockerfile {
@@ -13,11 +14,15 @@ export interface FoundDockerfile {
   /** Such as Dockerfile.dev beside a Dockerfile. */
   readonly isVariant: boolean
   readonly declared: readonly DeclaredBuild[]
+  /** Counts only for proposals: an entry with only `folder` must keep building the same files. */
+  readonly isProposal?: true
 }
 
 export type BuildOptions = Pick<ImageBuild, 'target' | 'args'>
 
 const dockerfileName = /^(?:(.+)\.)?(?:docker|container)file(?:[._-](.+))?$/i
+/** `DockerfileBroker` and `broker-dockerfile`. */
+const joinedName = /^(?:([\w-]+?)[-_]?)?dockerfile([\w-]+)?$/i
 const notDockerfile = /\.(dockerignore|md|txt|bak|orig|swp|png|jpe?g|[jt]s|go|py|j2|tpl|template)$|~$|^\./i
 const variant = /^(dev|development|prod|production|local|test|ci|debug|staging|multistage|arm\w*)$/i
 const genericFolder = /^(\.?docker|dockerfiles|build|src|main)$/i
@@ -28,15 +33,23 @@ export const isDockerfile = (path: string): boolean =>
 export function findDockerfiles(root: string): readonly FoundDockerfile[] {
   const files = listProjectFiles(root)
   const declared = findDeclaredBuilds(root, files)
-  return files.filter(isDockerfile).map(path => {
-    const [, prefix, suffix = prefix] = dockerfileName.exec(basename(path)) ?? []
-    const isVariant = variant.test(suffix ?? '')
-    const folder = relative(root, dirname(path))
-      .split('/')
-      .findLast(part => !genericFolder.test(part))
-    const name = (!isVariant && suffix) || folder || basename(root)
-    return { path, name, isVariant, declared: declared.filter(({ dockerfile }) => dockerfile === path) }
-  })
+  const hasOtherName = (path: string) =>
+    (joinedName.test(basename(path)) || declared.some(({ dockerfile }) => dockerfile === path)) &&
+    /^FROM\s+\S/im.test(readOrEmpty(path))
+  return files
+    .filter(path => isDockerfile(path) || hasOtherName(path))
+    .map(path => {
+      const [, prefix, written = prefix] = dockerfileName.exec(basename(path)) ?? joinedName.exec(basename(path)) ?? []
+      // The letter of `DockerfileB` says less than its folder.
+      const suffix = isDockerfile(path) || (written ?? '').length > 1 ? written : undefined
+      const isVariant = variant.test(suffix ?? '')
+      const folder = relative(root, dirname(path))
+        .split('/')
+        .findLast(part => !genericFolder.test(part))
+      const name = (!isVariant && suffix) || folder || basename(root)
+      const own = declared.filter(({ dockerfile }) => dockerfile === path)
+      return { path, name, isVariant, declared: own, ...(!isDockerfile(path) && { isProposal: true as const }) }
+    })
 }
 
 /** A project's folder `postgres` does not make `postgres:16` its own image. */
@@ -140,6 +153,37 @@ export function matchDockerfiles(
   return matches
 }
 
+/** Whether the image's name begins or ends with the Dockerfile's: `ana/brokernotes` and broker/Dockerfile. */
+export function hasJoinedName(image: string, { name }: FoundDockerfile): boolean {
+  const [whole = '', part = ''] = [basename(repositoryOf(image)), name].map(text =>
+    text.toLowerCase().replace(/[^a-z0-9]/g, ''),
+  )
+  return !isWellKnown(image) && part.length >= 4 && (whole.startsWith(part) || whole.endsWith(part))
+}
+
+/**
+ * `matchDockerfiles`, and then joined names. `other/database-exporter` must not get data/Dockerfile, so such a name
+ * counts only if no image has matched, or if another image of the project comes from the same account.
+ */
+export function matchForProposals(
+  containers: readonly Container[],
+  dockerfiles: readonly FoundDockerfile[],
+): ReadonlyMap<string, readonly FoundDockerfile[]> {
+  const matches = matchDockerfiles(containers, dockerfiles)
+  const taken = [...matches.values()].flat().map(({ name }) => name)
+  const joined = containers
+    .filter(({ image }) => !matches.has(image))
+    .map(
+      ({ image }) =>
+        [image, dockerfiles.filter(file => !taken.includes(file.name) && hasJoinedName(image, file))] as const,
+    )
+    .filter(([, files]) => new Set(files.map(({ name }) => name.toLowerCase())).size === 1)
+  const own = [...matches.keys(), ...joined.map(([image]) => image)].map(repositoryOf)
+  const hasSibling = (image: string) =>
+    own.some(other => other !== repositoryOf(image) && dirname(other) === dirname(repositoryOf(image)))
+  return new Map([...matches, ...joined.filter(([image]) => matches.size === 0 || hasSibling(image))])
+}
+
 /** Missing `COPY` sources that fail with every builder. A glob needs its folder, unless another source exists. */
 export function missingSources(sources: readonly string[], folder: string): readonly string[] {
   const missing = sources.filter(source => !hasSource(folder, source))
@@ -186,6 +230,33 @@ export function findContext(
       missingSources(implied, folder).length,
   )
   return folders[costs.indexOf(Math.min(...costs))] ?? root
+}
+
+/**
+ * Whether tally/Dockerfile copies `tally` as the program that the container starts. The parent folder has that source
+ * too, but as a folder.
+ */
+export function copiesOwnProgram(
+  { path, name }: FoundDockerfile,
+  container: Container,
+  options: BuildOptions,
+): boolean {
+  const { stages } = readBuild({ ...options, name, folder: dirname(path), dockerfile: path }, 'linux/amd64')
+  const instructions = stages.at(-1)?.instructions ?? []
+  const split = (text: string) => text.match(/[^\s"',[\]]+/g) ?? []
+  const folder = basename(dirname(path))
+  const copy = instructions.find(({ name, text }) => {
+    const [source, , more] = split(text).filter(word => !word.startsWith('--'))
+    return /^(COPY|ADD)$/.test(name) && !text.includes('--from') && !more && source?.replace(/^\.\//, '') === folder
+  })
+  // A later command may compile the folder into a program of its name.
+  if (!copy || instructions.some(each => each.line > copy.line && each.name === 'RUN' && !/^chmod /.test(each.text)))
+    return false
+  const textOf = (keyword: string) => instructions.findLast(each => each.name === keyword)?.text
+  const [command, args] = ['command', 'args'].map(field => valuesAt(container, field).join(' '))
+  const words = split(command ? `${command} ${args}` : `${textOf('ENTRYPOINT') ?? ''} ${args || (textOf('CMD') ?? '')}`)
+  const program = words.find(word => !/^(.*\/)?(ba)?sh$|^(-c|exec)$/.test(word))
+  return program !== undefined && [folder, basename(split(copy.text).at(-1) ?? '')].includes(basename(program))
 }
 
 /** Whether nothing declares this context, and the Dockerfile does not simply lie beside all that it copies. */

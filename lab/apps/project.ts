@@ -5,6 +5,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { usageError } from '../../engine/errors.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { type AnyObject, refOf, showRef } from '../../kube/api/objects.ts'
+import { isFolder } from '../../kube/images/context.ts'
 import { podLabelsOf } from '../../kube/manifest/lint/services.ts'
 import {
   findBases,
@@ -18,6 +19,7 @@ import { limits, showPath } from '../../kube/manifest/read/parsed.ts'
 import { podSpecOf } from '../../kube/manifest/references.ts'
 import { containersIn } from '../../kube/systems/images.ts'
 import { type Environments, findEnvironments } from './environments.ts'
+import { classifyStorage } from './storage.ts'
 
 export interface UnbuiltImage {
   readonly warning: string
@@ -76,22 +78,27 @@ export type Deployment = { readonly manifests: readonly string[] } | { readonly 
 const usualFolder = /k[38]s|kube|manifest|deploy|helm|chart|kustomize|overlays/i
 const unusedFolder = /(^|\/)_?(unused|old|backups?|archived?|deprecated|disabled)(\/|$)/i
 const unusedSuffix = /[._-](unused|old|bak|dead|deprecated|disabled)(\/|$)/i
+const exampleFolder = /(^|[/_ .-])(example|ejemplo|handout)/i
 export const forEnvironment = /overlay|\b(env|prod|stag|test|qa)/i
 export const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
 
 /**
  * The ways to deploy a project, the likeliest first. Charts, overlays of one base, environments, and folders that define
  * the same object differently are alternatives. If the project has folders with usual names such as k8s, others are
- * `skipped`.
+ * `skipped`. So are `examples`, if the project's commands have `applied` pods from elsewhere.
  *
  * An existing entry with only `folder` must keep deploying the same files, so newer rules apply only if `isNew`.
  */
 export function findDeployments(
   root: string,
-  { isNew = false } = {},
-): { choices: readonly Deployment[]; skipped: readonly string[] } {
+  { isNew = false, applied = [] as readonly string[] } = {},
+): { choices: readonly Deployment[]; skipped: readonly string[]; examples: readonly string[] } {
   const all = findSources(root)
-  const isOptional = (path: string) => isComponent(path) || (all.length > 1 && unusedSuffix.test(relative(root, path)))
+  const examples = findExamples(root, all, applied)
+  const isOptional = (path: string) =>
+    isComponent(path) ||
+    (all.length > 1 && unusedSuffix.test(relative(root, path))) ||
+    examples.some(folder => isInside(path, folder))
   const sources = chooseSources(isNew ? all.filter(({ path }) => !isOptional(path)) : all, root)
   const define = (files: readonly string[]) => (isNew ? withWorkloads(definitionsIn(files)) : definitionsIn(files))
   const pathsOf = (wanted: string) => sources.flatMap(({ type, path }) => (type === wanted ? [path] : []))
@@ -101,7 +108,9 @@ export function findDeployments(
   const environments = findEnvironments(root, isNew ? [...plain, ...pathsOf('kustomization')] : [], path => [
     ...definitionsIn(plain.includes(path) ? ownFiles(path) : manifestFilesIn(path)).values(),
   ])
-  const folders = combine(plain, rank, environments, path => define(ownFiles(path)))
+  const withNfs = isNew && plain.length > 1 ? plain.filter(createNfsTest(plain.flatMap(ownFiles), root)) : []
+  const rankFolder = (path: string) => rank(path) * (withNfs.includes(path) ? 1 : 2)
+  const folders = combine(plain, rankFolder, environments, path => define(ownFiles(path)))
   const overlays = combine(
     pathsOf('kustomization'),
     rank,
@@ -131,7 +140,31 @@ export function findDeployments(
     skipped: all
       .filter(source => !sources.includes(source))
       .flatMap(({ path }) => (path === root ? ownFiles(root).filter(isManifest) : [path])),
+    examples,
   }
+}
+
+const objectsIn = (files: readonly string[]): readonly AnyObject[] =>
+  files.flatMap(file => readManifestFile(file).objects.map(({ object }) => object))
+
+/** The topmost folders with names such as `examples`, if a path outside of them that has pods is `applied`. */
+function findExamples(root: string, sources: Sources, applied: readonly string[]): readonly string[] {
+  const folders = sources.flatMap(({ path }) => {
+    const parts = relative(root, path).split('/')
+    const index = parts.findIndex(part => exampleFolder.test(part))
+    return index < 0 ? [] : join(root, ...parts.slice(0, index + 1))
+  })
+  const runsPods = (path: string) => containersIn(objectsIn(isFolder(path) ? ownFiles(path) : [path])).length > 0
+  const isWork = (path: string) => !folders.some(folder => isInside(path, folder)) && runsPods(path)
+  return folders.length > 0 && applied.some(isWork) ? [...new Set(folders)] : []
+}
+
+/** Tests whether a file or folder has a workload on NFS, and is no environment. `files` may have its volumes. */
+function createNfsTest(files: readonly string[], root: string): (path: string) => boolean {
+  const objects = objectsIn(files)
+  return path =>
+    !forEnvironment.test(relative(root, path)) &&
+    objectsIn(isFolder(path) ? ownFiles(path) : [path]).some(object => classifyStorage(object, objects) === 'nfs')
 }
 
 type Sources = ReturnType<typeof findSources>
@@ -156,14 +189,16 @@ function findNamedBase(overlays: readonly (readonly string[])[]): readonly (read
   return overlays.length > 1 && only && !other && !/base|common|shared/i.test(basename(only)) ? [bases] : []
 }
 
-/** Returns a folder's files if each defines the same workloads. NodePort variants, which always work, rank higher. */
+/** Returns a folder's files if each defines the same workloads. NodePort, which always works, and NFS rank higher. */
 function listVariants(folder: string): readonly string[] {
   const files = ownFiles(folder).filter(isManifest)
   const [first = [], ...others] = files.map(file =>
     [...definitionsIn([file])].flatMap(([name, object]) => (podSpecOf(object) ? name : [])).sort(),
   )
   if (first.length < 2 || others.length === 0 || !others.every(other => isDeepStrictEqual(other, first))) return []
-  const rank = (file: string) => [forLabs, /nodeport/i].filter(pattern => !pattern.test(basename(file))).length
+  const usesNfs = createNfsTest(files, folder)
+  const rank = (file: string) =>
+    [forLabs, /nodeport/i].filter(pattern => !pattern.test(basename(file))).length * 2 + Number(!usesNfs(file))
   return files.toSorted((one, other) => rank(one) - rank(other))
 }
 

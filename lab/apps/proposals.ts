@@ -9,10 +9,11 @@ import { type Container, keyFor, repositoryOf } from '../../kube/systems/images.
 import { constantOf, type DeclaredBuild } from './declared-builds.ts'
 import {
   type BuildOptions,
+  copiesOwnProgram,
   type FoundDockerfile,
   findContext,
   isContextGuessed,
-  matchDockerfiles,
+  matchForProposals,
   scoreMatch,
 } from './dockerfiles.ts'
 
@@ -34,7 +35,7 @@ export function proposeBuilds(
   // GitHub's ZIP files add the branch to the name of a folder.
   const dockerfiles = found.map(file => ({ ...file, name: file.name.replace(/-(main|master)$/, '') }))
   const uses = [...new Map(allUses.map(use => [`${use.name} ${use.image}`, use])).values()]
-  const matches = new Map(matchDockerfiles(uses, dockerfiles))
+  const matches = new Map(matchForProposals(uses, dockerfiles))
   const imagesOf = (file: FoundDockerfile) =>
     [...matches].flatMap(([image, files]) => (files.includes(file) ? image : []))
   const others = dockerfiles.map(file => ({ file, images: imagesOf(file), stages: readOutline(file.path).stages }))
@@ -114,7 +115,7 @@ function propose(root: string, file: FoundDockerfile, use: Container, isShared: 
       return {
         dockerfile: file.path,
         ...options,
-        ...guessContext(preferred, root, options),
+        ...guessContext(preferred, root, use, options),
         declaredIn: declared?.file ?? file.path,
         isVariant: file.isVariant,
       }
@@ -141,10 +142,14 @@ function intersect([first = {}, ...others]: readonly BuildOptions[]): BuildOptio
 function guessContext(
   file: FoundDockerfile,
   root: string,
+  use: Container,
   options: BuildOptions,
 ): Pick<Proposal, 'context' | 'hasGuessedContext'> {
   try {
     const context = findContext(file, root, options)
+    const own = dirname(file.path)
+    if (context === dirname(own) && copiesOwnProgram(file, use, options))
+      return { context: own, hasGuessedContext: false }
     return { context, hasGuessedContext: isContextGuessed(file, root, context, options) }
   } catch {
     // `checkBuild` says what is wrong with the Dockerfile.

@@ -1,6 +1,7 @@
 /** Chooses among the ways to deploy a project, by what they contain. */
 
 import { basename, dirname, relative } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { usageError } from '../../../engine/errors.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { type AnyObject, refOf, showRef } from '../../../kube/api/objects.ts'
@@ -12,8 +13,10 @@ import { isDownloadFailure, type Progress } from '../../../kube/manifest/read/re
 import { containersIn, repositoryOf } from '../../../kube/systems/images.ts'
 import { readObjects } from '../app.ts'
 import { findInstall, type Install } from '../declared-installs.ts'
-import { type FoundDockerfile, isWellKnown, matchDockerfiles, scoreMatch } from '../dockerfiles.ts'
+import { type FoundDockerfile, hasJoinedName, isWellKnown, matchForProposals, scoreMatch } from '../dockerfiles.ts'
 import type { Deployment } from '../project.ts'
+import { findUnlisted } from './unlisted.ts'
+import { chooseVariants, type Variant, type VariantChoice } from './variants.ts'
 
 export interface Candidate {
   readonly deployment: Deployment
@@ -25,6 +28,15 @@ export interface Candidate {
   readonly mistakes: readonly Failure[]
   /** The names of the Dockerfiles that match the candidate's images. */
   readonly builds: readonly string[]
+}
+
+/** A chosen candidate, whose `deployment` is the choice from which it came. */
+export interface Part extends Candidate {
+  /** What the entry deploys: one variant of each workload, and the files that a kustomization needs beside it. */
+  readonly written: Deployment
+  readonly variants?: VariantChoice
+  /** Manifests in the chosen folders that are not deployed. */
+  readonly leftOut: readonly string[]
 }
 
 export interface Project {
@@ -67,6 +79,29 @@ export async function chooseParts(project: Project, choices: readonly Deployment
   return { parts, unreadable: listUnreadable(candidates, best) }
 }
 
+/** `applied` are the paths of the project's `kubectl apply -f` commands. */
+export async function refinePart(project: Project, candidate: Candidate, applied: readonly string[]): Promise<Part> {
+  const { deployment, name, objects } = candidate
+  if ('chart' in deployment || !isValid(candidate)) return { ...candidate, written: deployment, leftOut: [] }
+  const variants = chooseVariants(deployment.manifests, project.dockerfiles)
+  const { added, leftOut } = findUnlisted(deployment.manifests, objects, applied)
+  if (!variants && added.length === 0) return { ...candidate, written: deployment, leftOut }
+  const written = { manifests: variants?.manifests ?? [...deployment.manifests, ...added] }
+  const reading = await read(project, written, name)
+  const others = variants?.groups.flatMap(group => group.others) ?? []
+  const isAmong = (list: readonly Variant[], object: AnyObject) =>
+    list.some(({ workload }) => isDeepStrictEqual(workload, object))
+  const chosen = variants?.groups.map(group => group.chosen) ?? []
+  return {
+    ...reading,
+    objects: reading.objects.filter(object => isAmong(chosen, object) || !isAmong(others, object)),
+    deployment,
+    written,
+    ...(variants && { variants }),
+    leftOut: [...leftOut, ...(variants?.leftOut ?? [])],
+  }
+}
+
 function listUnreadable(candidates: readonly Candidate[], chosen: readonly Candidate[]): readonly Candidate[] {
   // A chart that is not rendered shows none of its images.
   const mayWin = (other: Candidate) => 'chart' in other.deployment || countBuilds([other]) >= countBuilds(chosen)
@@ -86,8 +121,10 @@ async function read(
   const objects = reading.objects.map(({ object }) => object)
   const isRendered = objects.length > 0 || reading.mistakes.length === 0
   const containers = containersIn(isRendered ? objects : readUnrendered(deployment))
-  const matches = matchDockerfiles(containers, dockerfiles)
-  const files = containers.flatMap(each => matches.get(each.image)?.find(file => scoreMatch(file, each) > 0) ?? [])
+  const matches = matchForProposals(containers, dockerfiles)
+  const files = containers.flatMap(
+    each => matches.get(each.image)?.find(file => scoreMatch(file, each) > 0 || hasJoinedName(each.image, file)) ?? [],
+  )
   const builds = [...new Set(files.map(file => file.name))]
   return { deployment, name, install, objects, mistakes: reading.mistakes, builds }
 }

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path'
 import { usageError } from '../../../engine/errors.ts'
 import type { ImageEntry } from '../../../engine/inventory/app-entry.ts'
 import type { Failure } from '../../../engine/report/events.ts'
-import { counted, oneLine } from '../../../engine/report/text.ts'
+import { counted, oneLine, printable } from '../../../engine/report/text.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { isFolder } from '../../../kube/images/context.ts'
 import { matches } from '../../../kube/manifest/lint/selectors.ts'
@@ -20,6 +20,7 @@ import { noManifestsError } from '../app.ts'
 import { checkBuild, toBuild } from '../builds.ts'
 import { findComposeFiles, readCompose } from '../compose/config.ts'
 import { convertCompose, isConverted } from '../compose/convert.ts'
+import { findAppliedPaths } from '../declared-builds.ts'
 import {
   formatData,
   formatDeployment,
@@ -30,9 +31,10 @@ import {
   formatSection,
 } from '../entry-text.ts'
 import { wantsNginx } from '../platform.ts'
-import { findDeployments, listProjectFiles } from '../project.ts'
+import { findDeployments, isInside, listProjectFiles } from '../project.ts'
 import { groupByKey, type Proposal, proposeBuilds } from '../proposals.ts'
-import { type Candidate, chooseParts, findOverlappingFolders, type Project } from './choice.ts'
+import { findCopiedBuilds, findScriptBuilds, type ScriptBuild } from '../script-builds.ts'
+import { type Candidate, chooseParts, findOverlappingFolders, type Part, type Project, refinePart } from './choice.ts'
 import { findDataSources } from './env-files.ts'
 import { warnOfOutsideSources } from './outside.ts'
 
@@ -50,8 +52,10 @@ export interface Draft {
 
 /** `base` is the folder of the inventory. Of several candidates the likeliest is chosen, and the others are comments. */
 export async function draftEntries(project: Project, base: string, fromCompose = false): Promise<Draft> {
-  const { root, dockerfiles } = project
-  const { choices, skipped } = findDeployments(root, { isNew: true })
+  const { root } = project
+  const applied = findAppliedPaths(root)
+  const { choices, skipped, examples } = findDeployments(root, { isNew: true, applied })
+  const dockerfiles = project.dockerfiles.filter(({ path }) => !examples.some(folder => isInside(path, folder)))
   const composeFiles =
     fromCompose || choices.length === 0 || isConverted(join(root, 'k8s')) ? findComposeFiles(root) : []
   if (composeFiles.length > 0) return draftFromCompose(project, composeFiles, base)
@@ -60,8 +64,10 @@ export async function draftEntries(project: Project, base: string, fromCompose =
       message: `${showPath(root)} has no Compose file`,
       next: 'Leave out --compose, or set COMPOSE_FILE.',
     })
-  const { parts, unreadable } = await chooseParts(project, choices)
-  if (parts.length === 0) throw noManifestsError(root)
+  const { parts: chosen, unreadable } = await chooseParts({ ...project, dockerfiles }, choices)
+  if (chosen.length === 0) throw noManifestsError(root)
+  const parts: Part[] = []
+  for (const candidate of chosen) parts.push(await refinePart({ ...project, dockerfiles }, candidate, applied))
   const objectsOfParts = parts.map(part => part.objects)
   const objects = objectsOfParts.flat()
   const proposals = proposeBuilds(root, objects.flatMap(imageUsesIn), dockerfiles)
@@ -78,7 +84,8 @@ export async function draftEntries(project: Project, base: string, fromCompose =
       `the manifests are a guess, because ${formatDeployment(deployment, base)} could not be read${describeFirst(mistakes)}. If that is the app, fix it, delete the inventory and run init again`,
     )
   const charts = listCharts(parts)
-  const leftOut = skipped.filter(path => !charts.has(path))
+  const leftOut = [...skipped.filter(path => !charts.has(path)), ...parts.flatMap(part => part.leftOut)]
+  warnings.push(...parts.flatMap(part => describeVariants(part, base)))
   for (const path of leftOut.filter(path => hasOnlyServiceOf(path, objects)))
     warnings.push(
       `${formatPath(path, base)} is left out, although it has the only Service for some of these pods. If it is part of the app, add it to manifests`,
@@ -92,7 +99,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
   const dataSources = parts.map((_, index) => findDataSources(root, objectsOfParts, index))
   warnings.push(
     ...warnOfOutsideSources(root, {
-      deployments: parts.map(({ deployment }) => deployment),
+      deployments: parts.map(({ written }) => written),
       valuesFiles: parts.flatMap(({ install }) => install?.fields.valuesFiles ?? []),
       dataSources,
       images: [...proposals.values()].flat(),
@@ -106,6 +113,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
       .map(other => `# or ${formatDeployment(other, base)}`),
     ...leftOut.map(path => `# left out: ${formatPath(path, base)}`),
   ]
+  const scriptBuilds = proposals.size > 0 ? findScriptBuilds(root) : []
   const lines = parts.flatMap((part, index) => {
     const uses = part.objects.flatMap(imageUsesIn)
     const own = new Map([...proposals].filter(([image]) => uses.some(use => use.image === image)))
@@ -113,12 +121,13 @@ export async function draftEntries(project: Project, base: string, fromCompose =
     return formatSection(part.name, [
       // With `folder`, each part would also match the Dockerfiles of the other parts.
       ...(parts.length === 1 || part.mistakes.length > 0 ? [`folder: ${formatPath(root, base)}`] : []),
-      formatDeployment(part.deployment, base),
+      ...formatManifests(part, base),
       ...(index === 0 ? alternatives : []),
       ...formatInstall(part, own.size > 0, base),
       ...formatDataSources(dataSources[index] ?? {}, base),
       ...(wantsNginx(part.objects) ? ['ingress: nginx'] : []),
       ...formatImages(groupByKey(own, uses), base, warnings),
+      ...formatPrebuild(scriptBuilds, [...own.values()].flat(), base),
       ...(pulled.size > 0 ? [`# pulled: ${[...pulled].join(', ')}`] : []),
     ])
   })
@@ -135,6 +144,33 @@ function listCharts(parts: readonly Candidate[]): ReadonlySet<string> {
   const charts = new Set(parts.flatMap(({ deployment }) => ('chart' in deployment ? deployment.chart : [])))
   for (const chart of charts) for (const subchart of findSubcharts(chart)) charts.add(subchart)
   return charts
+}
+
+/** With variants, each path has a line, and those of the other variants are comments. */
+function formatManifests({ written, variants }: Part, base: string): readonly string[] {
+  if (!variants) return [formatDeployment(written, base)]
+  const { manifests, groups, omit } = variants
+  const listOthers = (path: string) =>
+    groups
+      .filter(({ chosen }) => isInside(chosen.file, path))
+      .flatMap(({ others }) => others.map(({ file }) => file).filter(file => !manifests.includes(file)))
+  const lines = manifests.flatMap(path => [
+    `- ${formatPath(path, base)}`,
+    ...[...new Set(listOthers(path))].map(file => `# or ${formatPath(file, base)}`),
+  ])
+  return [
+    ...formatSection('manifests', lines),
+    ...(omit.length > 0 ? [`omit: [${omit.map(formatScalar).join(', ')}]`] : []),
+  ]
+}
+
+function describeVariants({ variants }: Part, base: string): readonly string[] {
+  const warnings = (variants?.groups ?? []).map(({ chosen, others }) => {
+    const files = [...new Set(others.map(({ file }) => formatPath(file, base)))].join(' and ')
+    const reason = chosen.storage === 'nfs' ? 'this one uses NFS' : 'only one can run'
+    return `${formatPath(chosen.file, base)} is a guess, because it has the same workload as ${files}, and ${reason}. To run another variant, edit manifests`
+  })
+  return [...new Set(warnings)]
 }
 
 function formatInstall({ install, mistakes }: Candidate, hasBuilds: boolean, base: string): readonly string[] {
@@ -218,6 +254,23 @@ function formatImages(
     ]
   })
   return formatSection('images', lines)
+}
+
+/** A comment, because `up` runs no command of a project unless its user has named it. */
+function formatPrebuild(all: readonly ScriptBuild[], images: readonly ImageEntry[], base: string): readonly string[] {
+  const builds = findCopiedBuilds(all, images)
+  const items = builds.flatMap(({ run, cwd, sources, creates }) => [
+    `- run: ${JSON.stringify(run)}`,
+    `  cwd: ${formatPath(cwd, base)}`,
+    `  sources: ${formatPaths(sources, base)}`,
+    `  creates: ${formatPaths(creates, base)}`,
+  ])
+  if (items.length === 0) return []
+  const places = oneLine(printable(builds.map(({ place }) => place).join(', ')))
+  return [
+    `The images copy what is built at ${places}. For \`up\` to run that, uncomment the next lines.`,
+    ...formatSection('prebuild', items),
+  ].map(line => `# ${line}`)
 }
 
 function findBuildErrors(key: string, image: ImageEntry): readonly string[] {

@@ -205,6 +205,7 @@ export function confineApps(apps: unknown, base: string, root: string): Readonly
     secrets: byName(z.union([path, data])),
     configMaps: byName(z.union([path, data])),
     pull: z.array(z.string()),
+    omit: z.array(z.string()),
     ingress: z.string(),
   })
   // Rubrics rely on the release `app` and the namespace `default`.
