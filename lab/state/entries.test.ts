@@ -24,6 +24,13 @@ test('a backup takes certificates, keys and tokens, and nothing of the hosts', (
   expect(listBackedUp(state, ['shop'])).toEqual(taken)
 })
 
+test.each(['loaded-images.json', 'builds.json', 'parts.json'])(
+  '%s describes the disks, so it goes back with them',
+  file => {
+    expect(revertActionOf(file)).toBe('replaces')
+  },
+)
+
 const markers = Object.entries(stateEntries).filter(([, { stops, warns }]) => stops || warns)
 
 test.each(markers)('%s has a message for each command that it concerns', (path, { stops = [], warns = [] }) => {

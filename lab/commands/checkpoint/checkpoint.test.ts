@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync, t
 import { join } from 'node:path'
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { lockLab } from '../../../engine/play/locks/lab-lock.ts'
+import { typeAnswers } from '../../../engine/play/testing/terminal.ts'
 import { identify, isAlive } from '../../../engine/process/identity.ts'
 import { stopChild } from '../../../engine/process/testing/children.ts'
 import { readJson } from '../../../engine/state/atomic.ts'
@@ -73,6 +74,13 @@ test('bad input, a missing consent and --check change nothing', async () => {
     'delete día-1 --check --yes': /^2 .*the checkpoint día-1/,
   }
   for (const [args, answer] of Object.entries(answers)) expect(await run(`checkpoint ${args}`)).toMatch(answer)
+  expectUntouched()
+})
+
+test.each(['revert', 'delete'])('a declined %s keeps the disks and the checkpoint', async action => {
+  const questions = typeAnswers('no')
+  expect(await run(`checkpoint ${action} día-1`)).toMatch(/^64 .*the data was kept/)
+  expect(questions).toHaveLength(1)
   expectUntouched()
 })
 

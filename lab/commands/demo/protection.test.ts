@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { protectionFile } from '../../../engine/play/consent/loss-gate.ts'
+import { typeAnswers } from '../../../engine/play/testing/terminal.ts'
 import { write } from '../../../engine/testing/files.ts'
 import { ownerLabel, ownerOf } from '../../../kube/manifest/ownership.ts'
 import { defineSystem } from '../../../kube/systems/system.ts'
@@ -9,7 +10,7 @@ import { drill } from '../drill/command.ts'
 import { verifyLab } from '../verify/verify.ts'
 import { demo } from './demo.ts'
 
-function runWithUploads() {
+function labWithUploads(): FakeLab {
   const lab = new FakeLab()
   lab.systems = [
     defineSystem({ name: 'web', summary: 'A site.', vars: {}, use: () => ({ shows: 'It deletes a pod.' }) }),
@@ -21,21 +22,31 @@ function runWithUploads() {
     },
     spec: { template: { spec: { volumes: [{ name: 'uploads', emptyDir: {} }] } } },
   })
-  return lab.run()
+  return lab
 }
 
-test.each([
+const commands = [
   ['demo', demo({ keep: false, pause: false })],
   ['verify --disturb', verifyLab({ disturb: true })],
   ['drill', drill('cordon')],
-])('a protected lab refuses %s if a pod has data', async (_, step) => {
-  const run = runWithUploads()
+] as const
+
+test.each(commands)('a protected lab refuses %s if a pod has data', async (_, step) => {
+  const run = labWithUploads().run()
   write(protectionFile(run.stateFolder))
   await expect(step.perform(run)).rejects.toMatchObject({
     failure: { code: 'lab-protected', cause: expect.stringContaining('"uploads" of Deployment default/web') },
   })
 })
 
+test.each(commands)('a declined %s sends no change to the cluster', async (_, step) => {
+  const lab = labWithUploads()
+  const questions = typeAnswers('no')
+  await expect(step.perform(lab.run({ yes: false }))).rejects.toMatchObject({ failure: { code: 'not-confirmed' } })
+  expect(questions).toEqual([expect.stringContaining('"uploads" of Deployment default/web')])
+  expect(lab.requests.filter(request => !/^(get|list) /.test(request))).toEqual([])
+})
+
 test("a demo does not risk another system's pods", async () => {
-  expect(await findPodData(runWithUploads(), 'none', ['raft'])).toEqual([])
+  expect(await findPodData(labWithUploads().run(), 'none', ['raft'])).toEqual([])
 })
