@@ -83,12 +83,14 @@ export function restore(options: RestoreOptions): RestoreSteps {
         await checkHosts(run, plan)
         encryption ??= await chooseEncryption(run, plan)
         await confirmAfterStart(run, plan, unread)
-        if (plan.volumes.length > 0 && !plan.isEmpty) await abandonBackupsAfter(run, plan.backup.time)
       }
       const member = await chooseMember(run)
       const controlPlanes = run.hosts.inGroup(controlPlaneGroup)
       initHost = controlPlanes.includes(member) ? member : (controlPlanes[0] as string)
       await stage(run, plan, member)
+      // Until here the cluster is unchanged, and the user may still give up the restore.
+      if (!run.options.check && plan.volumes.length > 0 && !plan.isEmpty)
+        await abandonBackupsAfter(run, plan.backup.time)
       await replaceCluster(run, plan, initHost, member)
       if (encryption) await restoreEncryption(run, encryption, encryption.isUserManaged ? controlPlanes : [initHost])
       await restoreVolumes(run, plan)
