@@ -2,10 +2,17 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { homedir, userInfo } from 'node:os'
 import type { Duplex } from 'node:stream'
-import { type ProgramResult, startProgram } from '../process/run.ts'
+import { startProgram } from '../process/run.ts'
 import type { Connection, ExecOptions, ExecResult } from './connection.ts'
 import { unreachable } from './failures.ts'
-import { asRoot, type RunningCommand, superviseCommand, throwIfSudoRefused, withTimeLimit } from './running-command.ts'
+import {
+  asRoot,
+  type RunningCommand,
+  superviseCommand,
+  throwIfSudoRefused,
+  toExitStatus,
+  withTimeLimit,
+} from './running-command.ts'
 
 interface LocalOptions {
   /** Prefix of every command: `['chroot', '/srv/root']`, or an `unshare` with a private root. */
@@ -87,12 +94,3 @@ export function startLocalCommand(
     ),
   }
 }
-
-/** The exit status of a local program, with the signal named as in SSH: `TERM`. */
-export const toExitStatus = ({
-  code,
-  signal,
-}: Pick<ProgramResult, 'code' | 'signal'>): Pick<ExecResult, 'code' | 'signal'> => ({
-  code,
-  ...(signal && { signal: signal.slice('SIG'.length) }),
-})

@@ -1,5 +1,6 @@
 import { Readable } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
+import type { ProgramResult } from '../process/run.ts'
 import { quote } from '../shell/quote.ts'
 import type { ExecOptions, ExecResult } from './connection.ts'
 import { commandTimeout, findSudoRefusal, noSudo } from './failures.ts'
@@ -171,3 +172,12 @@ class LineReader {
     if (line !== '') this.#onLine(line)
   }
 }
+
+/** The exit status of a local program, with the signal named as in SSH: `TERM`. */
+export const toExitStatus = ({
+  code,
+  signal,
+}: Pick<ProgramResult, 'code' | 'signal'>): Pick<ExecResult, 'code' | 'signal'> => ({
+  code,
+  ...(signal && { signal: signal.slice('SIG'.length) }),
+})

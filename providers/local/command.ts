@@ -1,5 +1,5 @@
 import { commandTimeout, lastLines, unreachable } from '../../engine/connection/failures.ts'
-import { toExitStatus } from '../../engine/connection/local.ts'
+import { toExitStatus } from '../../engine/connection/running-command.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { runProgram, withSbin } from '../../engine/process/run.ts'
 

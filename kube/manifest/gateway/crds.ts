@@ -7,9 +7,8 @@ import type { Late } from '../../../engine/resource/late.ts'
 import { gatewayGroup } from '../../api/kinds.ts'
 import type { AnyObject } from '../../api/objects.ts'
 import type { Document } from '../catalog.ts'
-import { download, sha256Of } from '../read/download.ts'
+import { downloadManifest, sha256Of } from '../read/download.ts'
 import { parseManifests } from '../read/parse.ts'
-import { limits } from '../read/parsed.ts'
 import { cacheFile } from '../read/renderers.ts'
 
 /** The release that the lab's Traefik is built for. The checksum is of the parsed CRDs, wherever they come from. */
@@ -81,7 +80,7 @@ export async function saveCrds(yaml: string, origin: string, folder: string): Pr
 /** For a lab without the mirror. Returns the path of the cached CRD file. */
 export const downloadCrds = (url = releaseUrl): Promise<string> =>
   cacheFile(`manifests/gateway-api-${gatewayApi.sha256.slice(0, 16)}.json`, async scratch => {
-    await saveCrds(String(await download(url, limits.fileBytes)), url, scratch)
+    await saveCrds(await readFile(await downloadManifest(scratch, url), 'utf8'), url, scratch)
     return crdsFileIn(scratch)
   })
 

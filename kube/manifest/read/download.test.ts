@@ -24,6 +24,15 @@ test('a pinned file is read without its server from then on, but not under anoth
   expect(summarize(await readManifests([`${url}/v1.yaml${pin}`]))).toEqual(['a'])
 })
 
+test('a download that is cut off resumes', async () => {
+  const server = createServer(({ headers }, response) => {
+    if (headers.range !== 'bytes=9-')
+      response.writeHead(200, { 'content-length': text.length }).write(text.slice(0, 9), () => response.destroy())
+    else response.writeHead(206, { 'content-range': `bytes 9-${text.length - 1}/${text.length}` }).end(text.slice(9))
+  })
+  expect(summarize(await readManifests([`http://127.0.0.1:${await listen(server)}/a.yaml${pin}`]))).toEqual(['a'])
+})
+
 function* endless() {
   while (true) yield Buffer.alloc(2 ** 16, '#')
 }
@@ -41,7 +50,7 @@ test.each([
   ['file', '#sha256=abc', `It has ${sha256Of(text)}, not abc`],
   ['page', '', 'a web page'],
   ['missing', pin, 'HTTP status 404'],
-  ['endless', pin, 'larger than 16 MiB'],
+  ['endless', pin, 'larger than 17 MB'],
   ['cut', pin, 'could not be downloaded'],
 ])('the answer "%s" for a URL with %j is refused, and not kept', async (answer, fragment, reason) => {
   const host = `127.0.0.1:${await listen(createServer(answers[answer]))}`

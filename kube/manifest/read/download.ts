@@ -1,11 +1,10 @@
 /** Manifests from a URL, pinned by `#sha256=`. They are downloaded once, so later runs need no network. */
 import { createHash } from 'node:crypto'
-import { writeFile } from 'node:fs/promises'
-import { basename, join } from 'node:path'
-import { httpStream } from '../../../engine/connection/http-get.ts'
+import { readFile } from 'node:fs/promises'
+import { basename } from 'node:path'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { limits } from './parsed.ts'
-import { cacheFile, type Progress } from './renderers.ts'
+import { cacheFile, downloadInto, type Progress } from './renderers.ts'
 
 export const isUrl = (source: string): boolean => /^https?:\/\//.test(source)
 
@@ -24,7 +23,8 @@ export function fetchManifest(source: string, progress?: Progress): Promise<stri
     .slice(-80)}`
   return cacheFile(name, async scratch => {
     progress?.(`Downloading ${place}`)
-    const content = await download(url, limits.fileBytes)
+    const file = await downloadManifest(scratch, url)
+    const content = await readFile(file)
     if (/^\s*<(!doctype|html|head|body|\?xml|!--)/i.test(content.toString('utf8', 0, 1024)))
       throw usageError({
         code: 'manifest-invalid',
@@ -48,27 +48,17 @@ export function fetchManifest(source: string, progress?: Progress): Promise<stri
         cause: `It has ${actual}, not ${pinned}.`,
         next: 'If you changed the version, write the new checksum. Otherwise the file has changed: use the URL of a fixed release.',
       })
-    await writeFile(join(scratch, 'manifest'), content)
-    return join(scratch, 'manifest')
+    return file
   })
 }
 
 const timeoutSeconds = 300
 
-/** Throws `manifest-folder`, also for a body of more than `maxBytes`. */
-export async function download(url: string, maxBytes: number): Promise<Buffer> {
+/** Returns the file. Throws `manifest-folder`, also if it is too large. */
+export async function downloadManifest(scratch: string, url: string): Promise<string> {
   const timeout = AbortSignal.timeout(timeoutSeconds * 1000)
   try {
-    const response = await httpStream(url, timeout)
-    if (response.statusCode !== 200) throw new Error(`HTTP status ${response.destroy().statusCode}`)
-    const chunks: Buffer[] = []
-    let bytes = 0
-    for await (const chunk of response) {
-      bytes += chunk.length
-      if (bytes > maxBytes) throw new Error(`The response is larger than ${maxBytes / 2 ** 20} MiB`)
-      chunks.push(chunk)
-    }
-    return Buffer.concat(chunks)
+    return await downloadInto(scratch, url, timeout, limits.fileBytes)
   } catch (error) {
     throw new AndamioError({
       code: 'manifest-folder',

@@ -1,11 +1,11 @@
 /** Finds, downloads and runs Helm and kustomize. */
 
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { hashOfFile } from '../../../engine/archive/hash-of-file.ts'
+import { downloadFile } from '../../../engine/connection/download.ts'
 import { lastLines } from '../../../engine/connection/failures.ts'
-import { httpStream } from '../../../engine/connection/http-get.ts'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
@@ -88,13 +88,33 @@ export async function cacheFile(name: string, create: (scratch: string) => Promi
   }
 }
 
+/**
+ * Downloads into the scratch folder of `cacheFile`, and returns the file. A broken download resumes, but one that gets
+ * no data fails without further attempts, because the user is waiting. The error's message is only the cause.
+ */
+export async function downloadInto(
+  scratch: string,
+  url: string,
+  signal: AbortSignal,
+  maxBytes = Infinity,
+): Promise<string> {
+  const file = join(scratch, 'download')
+  const download = { url, file, maxBytes, what: 'file', task: 'download', magic: '', code: 'manifest-folder' }
+  const limits = { attempts: 1, pauseSeconds: 0, silenceSeconds: 60 }
+  await downloadFile(download, { emit: () => undefined, signal }, limits).catch((error: unknown) => {
+    throw error instanceof AndamioError ? new Error(error.failure.cause) : error
+  })
+  return file
+}
+
 export function installRelease({ name, url, sha256, member }: Release, progress?: Progress): Promise<string> {
   return cacheFile(`renderers/${name}-${sha256.slice(0, 16)}`, async scratch => {
     progress?.(`Downloading ${url}`)
-    const archive = join(scratch, 'release.tar.gz')
-    await download(url, archive).catch((error: Error) => {
-      throw unavailable(name, `${url}: ${(error.cause instanceof Error && error.cause.message) || error.message}`)
-    })
+    const archive = await downloadInto(scratch, url, AbortSignal.timeout(timeoutSeconds * 1000)).catch(
+      (error: Error) => {
+        throw unavailable(name, `${url}: ${error.message}`)
+      },
+    )
     const actual = await hashOfFile(archive, 'sha256', 'hex')
     if (actual !== sha256)
       throw new AndamioError({
@@ -108,12 +128,6 @@ export function installRelease({ name, url, sha256, member }: Release, progress?
     if (code !== 0) throw unavailable(name, stderr.trim())
     return join(scratch, member)
   })
-}
-
-async function download(url: string, file: string): Promise<void> {
-  const response = await httpStream(url, AbortSignal.timeout(timeoutSeconds * 1000))
-  if (response.statusCode !== 200) throw new Error(`HTTP status ${response.destroy().statusCode}`)
-  await writeFile(file, response)
 }
 
 /** A snap or a version manager's shim does not work for a submission, which then gets the pinned release. */

@@ -1,15 +1,15 @@
 // Finds or fetches a kubectl that suits the cluster. It never comes from a host, which is not trusted.
 import { existsSync } from 'node:fs'
-import { writeFile } from 'node:fs/promises'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
+import { hashOfFile } from '../../../engine/archive/hash-of-file.ts'
 import { areDownloadsOff } from '../../../engine/connection/downloads-setting.ts'
 import { httpGet } from '../../../engine/connection/http-get.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
 import { foldersIn } from '../../../engine/state/layout.ts'
 import { tryTool } from '../../../kube/images/tool.ts'
-import { sha256Of } from '../../../kube/manifest/read/download.ts'
-import { cacheFile } from '../../../kube/manifest/read/renderers.ts'
+import { cacheFile, downloadInto } from '../../../kube/manifest/read/renderers.ts'
 import { minorOf } from '../../../kube/versions.ts'
 import { findInstalledKubectl, isWithinSkew, readClientVersion } from './installed-kubectl.ts'
 
@@ -72,18 +72,15 @@ async function unpackFromMirror(version: string, scratch: string): Promise<strin
 async function download(release: string, scratch: string, signal: AbortSignal): Promise<string> {
   if (areDownloadsOff()) throw new Error('ANDAMIO_DOWNLOADS is off')
   const url = `${release}/bin/${process.platform}/${process.arch === 'x64' ? 'amd64' : process.arch}/kubectl`
-  const checksum = String(await fetchFile(`${url}.sha256`, AbortSignal.timeout(answerSeconds * 1000))).trim()
+  const { ok, status, body } = await httpGet(`${url}.sha256`, AbortSignal.timeout(answerSeconds * 1000))
+  if (!ok) throw new Error(`${url}.sha256: HTTP status ${status}`)
+  const checksum = String(body).trim()
   if (!/^[0-9a-f]{64}$/.test(checksum)) throw new Error(`${url}.sha256 is not a checksum`)
   process.stderr.write(`Downloading ${url} (about 60 MB, once)\n`)
-  const content = await fetchFile(url, signal)
-  if (sha256Of(content) !== checksum) throw new Error(`${url} does not have its published checksum`)
-  const program = join(scratch, 'kubectl')
-  await writeFile(program, content, { mode: 0o755, flush: true })
+  const program = await downloadInto(scratch, url, signal)
+  if ((await hashOfFile(program, 'sha256', 'hex')) !== checksum)
+    throw new Error(`${url} does not have its published checksum`)
+  const handle = await open(program, 'r+')
+  await Promise.all([handle.chmod(0o755), handle.sync()]).finally(() => handle.close())
   return program
-}
-
-async function fetchFile(url: string, signal: AbortSignal): Promise<Buffer> {
-  const { ok, status, body } = await httpGet(url, signal)
-  if (!ok) throw new Error(`${url}: HTTP status ${status}`)
-  return body
 }
