@@ -43,7 +43,7 @@ test.each([
 test('a declined down --uninstall starts no play on the hosts', async () => {
   const steps = [stepOf(run => vi.spyOn(run.hosts, 'readOn').mockResolvedValue(absent)), uninstall()]
   const lab = { ...machine.lab('static'), groups: new Map(Object.entries({ all: ['cp'], cluster: ['cp'] })) }
-  const provider = async () => ({ ...strictProvider({ cp: runningOnLocalhost }), hostsStay: true })
+  const provider = async () => ({ ...strictProvider({ cp: runningOnLocalhost }), hostsStay: true as const })
   const questions = typeAnswers('no')
   const { failure, events } = await machine.run('down', lab, steps, { yes: false, provider })
   expect(failure).toMatchObject({ code: 'not-confirmed' })
