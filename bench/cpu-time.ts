@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { parseStatFields, ticksPerSecond } from '../engine/process/identity.ts'
 
 /** Returns the fields of a process's `stat` after its name; undefined if it has just ended. */
@@ -31,14 +31,4 @@ export function systemCpuSeconds(): number {
       ?.split(' ')
       .map(Number) ?? []
   return (user + nice + system + irq + softirq) / ticksPerSecond
-}
-
-/** Resolves when a process has no children left, because a child's CPU time is counted only after it exits. */
-export async function waitForChildren(pid: number): Promise<void> {
-  const limit = performance.now() + 10_000
-  const isChild = (name: string): boolean => /^\d+$/.test(name) && statOf(name)?.[1] === pid
-  while (readdirSync('/proc').some(isChild)) {
-    if (performance.now() > limit) throw new Error(`process ${pid} still has children`)
-    await new Promise(resolve => setTimeout(resolve, 10))
-  }
 }

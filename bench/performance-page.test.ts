@@ -126,14 +126,12 @@ it('shows single figures only once they are measured', () => {
   const cells = [
     cellOf('env-kubectl', { samples: { andamio: five(0.12), bare: five(0.1) } }),
     cellOf('image-load', { samples: { andamio: runs(90), 'by-hand': runs(80), reload: runs(20) } }),
-    cellOf('practice-images', { samples: { andamio: runs(200), release: runs(800) } }),
   ]
   const nodeMemory = { commit: 'abc1234', uml: 2 ** 29, qemu: 2 ** 30 }
   const page = performancePage([{ ...results(0), cells, nodeMemory }])
   expect(page).toContain('0.12 s, and the bare program 0.10 s')
   expect(page).toContain('512 MiB on User Mode Linux, and 1024 MiB on QEMU')
   expect(page).toMatch(/90\.0 s, and 20\.0 s for a new last layer.*import` takes 80\.0 s/s)
-  expect(page).toMatch(/100 CPU seconds with downloads.* 400 in/)
 })
 
 it('never replaces a result by one with fewer rounds', () => {

@@ -5,7 +5,6 @@ import {
   findRun,
   loadAllResults,
   median,
-  medianCpuSeconds,
   medianSeconds,
   type Results,
   roundsOf,
@@ -24,7 +23,7 @@ export function performancePage(all: readonly Results[]): string {
     'Slow hosts': [renderSlowHosts(all)],
     'The first lab': [renderFirstLab(all)],
     'Everyday commands': [renderDay(all), renderKubectl(all), renderNodeMemory(all)],
-    Images: [renderImageLoad(all), renderPracticeImages(all)],
+    Images: [renderImageLoad(all)],
     Manifests: [renderManifests(all)],
     'Large folders': [renderFolders(all)],
     'Many hosts': [renderScale(all)],
@@ -183,15 +182,6 @@ function renderImageLoad(all: readonly Results[]): string | undefined {
   const { title, samples } = run.main
   return `${title} takes ${formatTime(samples.andamio)}, and ${formatTime(samples.reload)} for a new last layer of 10 MB. A copy to each node with
 \`ctr images import\` takes ${formatTime(samples['by-hand'])} ${formatSource('npx tsx bench/image-load.ts', run)}.`
-}
-
-function renderPracticeImages(all: readonly Results[]): string | undefined {
-  const run = findRun(all, 'practice-images')
-  if (!run) return undefined
-  const { title, samples } = run.main
-  const [downloaded, compiled] = [samples.andamio, samples.release].map(runs => Math.round(medianCpuSeconds(runs)))
-  return `${title} take ${downloaded} CPU seconds with downloads from a stand-in, and ${compiled} in 0.7.0, which compiles them all
-${formatSource('npx tsx bench/practice-images.ts RELEASE_FOLDER', run)}.`
 }
 
 function renderManifests(all: readonly Results[]): string | undefined {

@@ -199,6 +199,3 @@ export function median(values: readonly number[]): number {
 
 /** Median of the elapsed seconds; NaN without runs. */
 export const medianSeconds = (runs: readonly Sample[] = []): number => median(runs.map(({ seconds }) => seconds))
-
-export const medianCpuSeconds = (runs: readonly Sample[] = []): number =>
-  median(runs.map(({ cpuSeconds = Number.NaN }) => cpuSeconds))
