@@ -2,18 +2,48 @@ import { readFileSync } from 'node:fs'
 import { expect, test } from 'vitest'
 import * as library from '../../lab/program/library.ts'
 import * as vocabulary from '../../lab/program/vocabulary.ts'
-import { ageSecrets, askSecret, defineRole, resources, Secret, secretFile } from './index.mjs'
+import {
+  ageSecrets,
+  askSecret,
+  defineRole,
+  type FileOptions,
+  type Resource,
+  resources,
+  Secret,
+  secretFile,
+} from './index.mjs'
+
+const types = readFileSync(new URL('./index.d.mts', import.meta.url), 'utf8')
 
 test('the package exports the same as the sources', () => {
   expect({ ageSecrets, askSecret, defineRole, resources, Secret, secretFile }).toEqual({ ...library })
 })
 
 test('its types have every word, role and resource; if one is missing, run `npm run types`', () => {
-  const types = readFileSync(new URL('./index.d.mts', import.meta.url), 'utf8')
-  // The bundler numbers duplicate names: `file$1 as file`.
   const lists = [...types.matchAll(/^declare namespace \w+ {\s+export {([^}]*)}/gm)].map(([, names = '']) =>
     names.split(',').map(name => name.trim().replace(/^.* /, '')),
   )
   for (const names of [vocabulary, vocabulary.roles, vocabulary.resources].map(Object.keys))
     expect(lists.some(list => names.every(name => list.includes(name)))).toBe(true)
+})
+
+test('its types have no generated names, and are `any` only for what a program of its own may have used', () => {
+  expect(types.match(/\w+(\$\d|_exports)/g)).toBeNull()
+  const untyped = [...types.matchAll(/^type (\w+).* = any;$/gm)].map(([, name]) => name)
+  expect(untyped.sort()).toEqual(['ApiSession', 'HostWriter', 'Reach', 'Run'])
+})
+
+// The compiler checks the rest.
+const motd: FileOptions = { path: '/etc/motd', content: '' }
+
+// @ts-expect-error: a probe is an object
+export const withoutProbe: Resource = { ...resources.file(motd), probe: 42 }
+
+export const withEmptyDefaults = defineRole({
+  name: 'empty',
+  vars: { names: [], allow: [] },
+  resources: ({ names, allow }) => [
+    names.includes('ana') && names.map(name => resources.user({ name: name.trim() })),
+    resources.firewall({ allow }),
+  ],
 })

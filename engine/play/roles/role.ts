@@ -61,15 +61,20 @@ type Vars = Readonly<Record<string, any>>
 /** The type that a default stands for: `false` for any boolean, `['git']` for any list of strings. */
 type Widened<V> = V extends string ? string : WidenedPart<V>
 /** A string in a map keeps its literal type, which a resource may require: `{ protocol: 'tcp' }`. */
-type WidenedPart<V> = V extends boolean
-  ? boolean
-  : V extends number
-    ? number
-    : V extends readonly [string, ...(readonly string[])]
-      ? readonly [string, ...string[]]
-      : IsLiteral<V> extends true
-        ? { [K in keyof V]: WidenedPart<V[K]> }
-        : V
+type WidenedPart<V> = V extends readonly []
+  ? UntypedList
+  : V extends boolean
+    ? boolean
+    : V extends number
+      ? number
+      : V extends readonly [string, ...(readonly string[])]
+        ? readonly [string, ...string[]]
+        : IsLiteral<V> extends true
+          ? { [K in keyof V]: WidenedPart<V[K]> }
+          : V
+/** An empty default says nothing of its items, and released roles pass it wherever a list is wanted. */
+// biome-ignore lint/suspicious/noExplicitAny: see above
+type UntypedList = readonly any[]
 /** Whether `V` is a tuple or object literal, rather than a declared type, which may be recursive. */
 type IsLiteral<V> = V extends readonly unknown[]
   ? number extends V['length']
