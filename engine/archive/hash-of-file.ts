@@ -6,9 +6,13 @@ export async function hashOfFile(
   file: string,
   algorithm: 'sha256' | 'sha512',
   encoding: 'hex' | 'base64',
+  signal?: AbortSignal,
 ): Promise<string> {
   const hash = createHash(algorithm)
-  for await (const chunk of readChunks(file)) hash.update(chunk)
+  for await (const chunk of readChunks(file)) {
+    signal?.throwIfAborted()
+    hash.update(chunk)
+  }
   return hash.digest(encoding)
 }
 

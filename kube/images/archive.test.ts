@@ -39,6 +39,9 @@ test.each([
   ['cut inside a layer', whole.subarray(0, 1000), /truncated/],
   ['cut between two files', whole.subarray(0, 512 + layer.length), /truncated/],
   ['gzipped and cut', gzipSync(whole).subarray(0, 200), /truncated/],
+  ['of zeros, like a disk image', gzipSync(Buffer.alloc(2 ** 20)), /not a tar archive/],
+  // The magic bytes are from section 2.1.1.1 of the .xz file format.
+  ['packed with xz', Buffer.from('fd377a585a000004', 'hex'), /^it is compressed with xz$/],
   ['of docker export', layer, /not written by docker save/],
   ['with a damaged layer', Buffer.from(whole).fill(1, 1100, 1101), /does not match its digest/],
 ])('an archive is refused: %s', async (_, content, cause) => {

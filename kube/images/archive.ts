@@ -5,6 +5,7 @@ import { dirname, join, normalize } from 'node:path'
 import type { ReadEntry } from 'tar'
 import * as z from 'zod'
 import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
+import { readTar, UnsupportedCompression } from '../../engine/archive/read-tar.ts'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import type { Descriptor, Image } from '../registry/oci-layout.ts'
@@ -39,19 +40,29 @@ export const imageConfig = z.object({
 const plainLayer = 'application/vnd.oci.image.layer.v1.tar'
 const compressionByMagic: Readonly<Record<string, string>> = { '1f8b08': '+gzip', '28b52f': '+zstd' }
 const maxJsonBytes = 2 ** 20
-export const tarOptions = { strict: true, maxReadSize: 256 * 1024 }
 
-export const invalidArchive = (file: string, cause: string): AndamioError =>
+export const invalidArchive = (
+  file: string,
+  cause: string,
+  next = 'Write it again: docker save --output FILE IMAGE',
+): AndamioError =>
   usageError({
     code: 'image-archive',
     message: 'The image archive cannot be used',
     place: file,
     cause,
-    next: 'Write it again: docker save --output FILE IMAGE',
+    next,
   })
 
 /** Reads a whole archive, plain or gzipped, and verifies its checksums. Throws `image-archive`. */
-export async function scanArchive(file: string): Promise<readonly ArchivedImage[]> {
+export const scanArchive = async (file: string): Promise<readonly ArchivedImage[]> =>
+  listImages(file, await readMembers(file))
+
+/** The files of an archive, by their paths. */
+type Members = ReadonlyMap<string, Member>
+
+/** Throws `image-archive`. */
+export async function readMembers(file: string, signal?: AbortSignal): Promise<Members> {
   const { list } = await import('tar')
   const members = new Map<string, Member>()
   const links = new Map<string, string>()
@@ -61,11 +72,23 @@ export async function scanArchive(file: string): Promise<readonly ArchivedImage[
     if (type === 'SymbolicLink') links.set(normalize(path), join(dirname(path), linkpath))
     else if (/File$/.test(type)) readMember(entry, member => members.set(member.part.path, member))
   }
-  await list({ ...tarOptions, file, onReadEntry }).catch((error: Error) => {
-    throw invalidArchive(file, `it is truncated, or not a tar archive (${error.message})`)
+  await readTar(file, list({ strict: true, onReadEntry }), signal).catch((error: Error) => {
+    signal?.throwIfAborted()
+    throw error instanceof UnsupportedCompression
+      ? invalidArchive(file, error.message, 'Decompress it, and use the tar archive. gzip works too.')
+      : invalidArchive(file, `it is truncated, or not a tar archive (${error.message})`)
   })
+  for (const [path, target] of links) {
+    const member = members.get(target)
+    if (member) members.set(path, member)
+  }
+  return members
+}
+
+/** The images of manifest.json. Throws `image-archive`, also for a wrong checksum. */
+export function listImages(file: string, members: Members): readonly ArchivedImage[] {
   const find = (path: string): Member => {
-    const member = members.get(links.get(normalize(path)) ?? normalize(path))
+    const member = members.get(normalize(path))
     if (!member)
       throw invalidArchive(
         file,
@@ -74,9 +97,9 @@ export async function scanArchive(file: string): Promise<readonly ArchivedImage[
     return member
   }
   const parse = <T>(schema: z.ZodType<T>, path: string): T => {
-    const { head } = find(path)
+    const { json = '' } = find(path)
     try {
-      return schema.parse(JSON.parse(head.toString()))
+      return schema.parse(JSON.parse(json))
     } catch {
       throw invalidArchive(file, `its ${path} does not describe an image`)
     }
@@ -101,8 +124,8 @@ export async function scanArchive(file: string): Promise<readonly ArchivedImage[
 interface Member {
   /** Its media type is only valid if the file is a layer. */
   readonly part: ArchiveBlob
-  /** All of a small file, and the first bytes of a large one. */
-  readonly head: Buffer
+  /** The content, if it is small and starts like JSON. The output of `docker export` has many other small files. */
+  readonly json: string | undefined
 }
 
 function readMember(entry: ReadEntry, done: (member: Member) => void): void {
@@ -112,7 +135,8 @@ function readMember(entry: ReadEntry, done: (member: Member) => void): void {
   let filled = 0
   entry.on('end', () => {
     const mediaType = plainLayer + (compressionByMagic[head.toString('hex', 0, 3)] ?? '')
-    done({ head, part: { path: normalize(path), size, mediaType, digest: `sha256:${hash.digest('hex')}` } })
+    const json = /^\s*[[{]/.test(head.toString('utf8', 0, 64)) ? head.toString() : undefined
+    done({ json, part: { path: normalize(path), size, mediaType, digest: `sha256:${hash.digest('hex')}` } })
   })
   entry.on('data', chunk => {
     hash.update(chunk)
@@ -131,25 +155,28 @@ export function assertImagePlatform(image: Pick<SavedImage, 'archive' | 'platfor
   })
 }
 
+/** False for a missing file. */
+export async function hasDigest(file: string, digest: string, signal?: AbortSignal): Promise<boolean> {
+  const hash = await hashOfFile(file, 'sha256', 'hex', signal).catch(() => '')
+  signal?.throwIfAborted()
+  return `sha256:${hash}` === digest
+}
+
 /** Unpacks one image below `scratch`. */
 export async function loadImage(
   { archive, config, layers }: Omit<SavedImage, 'name'>,
   scratch: string,
+  signal?: AbortSignal,
 ): Promise<Image> {
   const { extract } = await import('tar')
   const parts = [config, ...layers]
   const cwd = join(scratch, 'archive')
   await mkdir(cwd)
-  await extract({
-    ...tarOptions,
-    file: archive,
-    cwd,
-    filter: name => parts.some(({ path }) => path === normalize(name)),
-  })
+  const filter = (name: string): boolean => parts.some(({ path }) => path === normalize(name))
+  await readTar(archive, extract({ strict: true, cwd, filter }), signal)
   const blobs = parts.map(({ path, digest, size }) => ({ digest, bytes: size, file: join(cwd, path) }))
   for (const { file, digest } of blobs)
-    if (`sha256:${await hashOfFile(file, 'sha256', 'hex').catch(() => '')}` !== digest)
-      throw invalidArchive(archive, 'it has changed during this run')
+    if (!(await hasDigest(file, digest, signal))) throw invalidArchive(archive, 'it has changed during this run')
   const describe = ({ path: _, ...descriptor }: ArchiveBlob): Descriptor => descriptor
   const mediaType = 'application/vnd.oci.image.manifest.v1+json'
   const content = Buffer.from(

@@ -24,7 +24,7 @@ interface Descriptor {
  * times as large to pull. New files go into `folder`. The contents of the layers and the image's configuration do not
  * change.
  */
-export async function compressLayers(image: Image, folder: string): Promise<Image> {
+export async function compressLayers(image: Image, folder: string, signal?: AbortSignal): Promise<Image> {
   const manifest = JSON.parse(image.manifest.content.toString()) as { readonly layers: readonly Descriptor[] }
   const blobs = new Map(image.blobs.map(blob => [blob.digest, blob]))
   const compressedByDigest = new Map<string, Blob & { readonly file: string }>()
@@ -38,7 +38,8 @@ export async function compressLayers(image: Image, folder: string): Promise<Imag
     }
     // The same layer may occur twice.
     const compressed =
-      compressedByDigest.get(layer.digest) ?? (await gzip(blob.file, join(folder, `layer-${layers.length}.tar.gz`)))
+      compressedByDigest.get(layer.digest) ??
+      (await gzip(blob.file, join(folder, `layer-${layers.length}.tar.gz`), signal))
     compressedByDigest.set(layer.digest, compressed)
     layers.push({ ...layer, mediaType, digest: compressed.digest, size: compressed.bytes })
   }
@@ -51,7 +52,7 @@ export async function compressLayers(image: Image, folder: string): Promise<Imag
   }
 }
 
-async function gzip(from: string, file: string): Promise<Blob & { readonly file: string }> {
+async function gzip(from: string, file: string, signal?: AbortSignal): Promise<Blob & { readonly file: string }> {
   const hash = createHash('sha256')
   await pipeline(
     createReadStream(from),
@@ -63,6 +64,7 @@ async function gzip(from: string, file: string): Promise<Blob & { readonly file:
       }
     },
     createWriteStream(file),
+    { signal },
   )
   return { digest: `sha256:${hash.digest('hex')}`, bytes: (await stat(file)).size, file }
 }

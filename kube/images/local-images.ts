@@ -3,14 +3,23 @@
 import { existsSync, statSync } from 'node:fs'
 import { mkdtemp, readFile } from 'node:fs/promises'
 import { join, normalize, resolve } from 'node:path'
-import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
+import { readTar } from '../../engine/archive/read-tar.ts'
 import { lastLines } from '../../engine/connection/failures.ts'
 import { AndamioError, usageError } from '../../engine/errors.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { blobFile, type Image, readImage, readIndex } from '../registry/oci-layout.ts'
-import { assertImagePlatform, imageConfig, invalidArchive, loadImage, scanArchive, tarOptions } from './archive.ts'
+import {
+  type ArchivedImage,
+  assertImagePlatform,
+  hasDigest,
+  imageConfig,
+  invalidArchive,
+  listImages,
+  loadImage,
+  readMembers,
+} from './archive.ts'
 import { qualifyName, shortenName } from './loaded.ts'
-import { tryTool } from './tool.ts'
+import { type ToolResult, tryTool } from './tool.ts'
 
 export interface LocalImage {
   /** As written; none if it was saved without a name. */
@@ -63,22 +72,27 @@ export async function readCreationTime({ blobs: [config] }: Pick<Image, 'blobs'>
 }
 
 async function openInEngine(engine: string, reference: string, options: OpenOptions): Promise<readonly LocalImage[]> {
-  const { scratch, signal } = options
+  const { platform, scratch, signal } = options
   const archive = join(await mkdtemp(join(scratch, engine)), 'image.tar')
-  // Through a pipe, because Docker's snap may not write in hidden folders.
-  const script = sh`set -o pipefail; ${engine} save ${reference} | cat >${archive}`
-  const { code, stderr } = await tryTool('bash', ['--norc', '-c', script], {
-    timeoutSeconds: 1800,
-    signal,
-  })
-  signal.throwIfAborted()
+  async function save(...flags: string[]): Promise<ToolResult> {
+    // Through a pipe, because Docker's snap may not write in hidden folders.
+    const script = sh`set -o pipefail; ${engine} save ${[...flags, reference]} | cat >${archive}`
+    const result = await tryTool('bash', ['--norc', '-c', script], { timeoutSeconds: 1800, signal })
+    signal.throwIfAborted()
+    return result
+  }
+  // The flag came with Docker 28. It also fails for an image of another platform, which the archive then names.
+  const chosen = engine === 'docker' ? await save('--platform', platform) : undefined
+  const { code, stderr } = chosen?.code === 0 ? chosen : await save()
   if (code !== 0)
     throw new AndamioError({
       code: /no space left/i.test(stderr) ? 'disk-full' : 'command-failed',
       message: `${engine} could not save the image ${reference}`,
       place: archive,
       stderr: lastLines(stderr),
-      next: 'Fix the error above and run the command again.',
+      next: stderr.includes('unable to create manifests file')
+        ? `Before version 28, Docker saves an image only if it has it for this machine's platform too. Update Docker, or run: docker pull ${reference}`
+        : 'Fix the error above and run the command again.',
     })
   // Podman has put `localhost/` before the name.
   const images = await openArchive(archive, `${reference} of ${engine}`, options)
@@ -86,48 +100,50 @@ async function openInEngine(engine: string, reference: string, options: OpenOpti
 }
 
 async function openArchive(archive: string, place: string, options: OpenOptions): Promise<readonly LocalImage[]> {
-  const saved = await scanArchive(archive).catch((error: Error) => error)
-  if (saved instanceof Error) {
-    const layout = await unpackLayout(archive, options.scratch)
-    if (!layout) throw saved
-    return openLayout(layout, place, options)
+  const members = await readMembers(archive, options.signal)
+  let saved: readonly ArchivedImage[] = []
+  try {
+    saved = listImages(archive, members)
+    for (const { platform } of saved) assertImagePlatform({ archive: place, platform }, options.platform)
+  } catch (error) {
+    if (!members.has('index.json')) throw error
+    // Docker's manifest.json has only the daemon's own platform, and its index has all.
+    return openLayout(await unpackLayout(archive, options), place, options).catch((ofLayout: unknown) => {
+      throw saved.length > 0 && ofLayout instanceof AndamioError ? error : ofLayout
+    })
   }
-  for (const { platform } of saved) assertImagePlatform({ archive: place, platform }, options.platform)
   const images: LocalImage[] = []
   for (const one of saved) {
     options.signal.throwIfAborted()
     const folder = await mkdtemp(join(options.scratch, 'saved-'))
-    images.push({ names: one.tags, image: await loadImage({ ...one, archive }, folder) })
+    images.push({ names: one.tags, image: await loadImage({ ...one, archive }, folder, options.signal) })
   }
   return images
 }
 
-/** Undefined unless the archive is a whole OCI layout. */
-async function unpackLayout(file: string, scratch: string): Promise<string | undefined> {
+async function unpackLayout(file: string, { scratch, signal }: OpenOptions): Promise<string> {
   const { extract } = await import('tar')
   const cwd = await mkdtemp(join(scratch, 'layout-'))
   const member = /^(index\.json|blobs\/sha256\/[0-9a-f]{64})$/
-  try {
-    await extract({
-      ...tarOptions,
-      file,
-      cwd,
-      filter: (path, entry) => 'type' in entry && /File$/.test(entry.type) && member.test(normalize(path)),
-    })
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).syscall) throw error
-    return undefined
-  }
-  return existsSync(join(cwd, 'index.json')) ? cwd : undefined
+  const parser = extract({
+    strict: true,
+    cwd,
+    filter: (path, entry) => 'type' in entry && /File$/.test(entry.type) && member.test(normalize(path)),
+  })
+  await readTar(file, parser, signal)
+  return cwd
 }
 
-async function openLayout(folder: string, place: string, { platform }: OpenOptions): Promise<readonly LocalImage[]> {
+async function openLayout(
+  folder: string,
+  place: string,
+  { platform, signal }: OpenOptions,
+): Promise<readonly LocalImage[]> {
   async function open(name: string): Promise<LocalImage> {
     const image = await readImage(folder, platform, name)
     for (const { digest, bytes } of image.blobs) {
       const file = blobFile(folder, digest)
-      const hash = await hashOfFile(file, 'sha256', 'hex').catch(() => '')
-      if (`sha256:${hash}` !== digest || statSync(file).size !== bytes)
+      if (!(await hasDigest(file, digest, signal)) || statSync(file).size !== bytes)
         throw invalidArchive(place, `its blob ${digest} is missing or damaged`)
     }
     const config = await readFile(blobFile(folder, image.blobs[0]?.digest ?? ''), 'utf8')
@@ -139,7 +155,7 @@ async function openLayout(folder: string, place: string, { platform }: OpenOptio
   try {
     return await Promise.all([...new Set((await readIndex(folder)).map(({ name }) => name))].map(open))
   } catch (error) {
-    if (error instanceof AndamioError) throw error
+    if (error instanceof AndamioError || signal.aborted) throw error
     const { name, message } = error as Error
     throw invalidArchive(place, name === 'ZodError' ? 'it does not describe an image' : message)
   }
