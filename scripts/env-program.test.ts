@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { programsFolder } from '../engine/inventory/called-as.mjs'
+import { isRoot } from '../engine/process/identity.ts'
 import { cacheFolder } from '../engine/state/folders.ts'
 import { writeFiles } from '../engine/testing/files.ts'
 import { needs, suiteNeeds } from '../engine/testing/needs.ts'
@@ -78,6 +79,13 @@ test('in another folder, kubectl says why there is no cluster, and tries no othe
   expect(status).toBe(1)
   expect(stderr).toContain(`The lab ${first} does not exist`)
   expect(stderr).toMatch(/see: andamio status"?( does not exist)?\n$/)
+})
+
+test("without a lab, a change of kubectl's settings fails or lasts", () => {
+  const change = run('eval "$SECOND"; kubectl config set-credentials alice --token=example')
+  const { stdout } = run('eval "$SECOND"; kubectl config get-users')
+  // Only root can write the file.
+  expect([change.status === 0, stdout.includes('alice')], change.stderr).toEqual([isRoot(), isRoot()])
 })
 
 test("the file manager's client does not fall back to the only other lab", { timeout: 60_000 }, () => {

@@ -1,6 +1,6 @@
 // Keeps the files valid through which terminals reach a lab after `andamio env`. kube/terminal.ts describes them.
 import { existsSync, readFileSync } from 'node:fs'
-import { rm, symlink } from 'node:fs/promises'
+import { chmod, rm, symlink } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { findProxy } from '../../../engine/connection/proxy.ts'
 import { writePrivateFile } from '../../../engine/pki/authority.ts'
@@ -40,7 +40,9 @@ export async function createTerminal(run: Run, terminal: TerminalLayout): Promis
     clusters: settingsOf(run).clusters.map(name => ({ name, cluster: { server: reason } })),
     'current-context': 'none; see: andamio status',
   }
-  await writePrivateFile(terminal.fallback, JSON.stringify(fallback))
+  // Without a lab, `kubectl config` and tools such as kind write to this file. They must fail, and what root writes stays.
+  if (!existsSync(terminal.fallback)) await writePrivateFile(terminal.fallback, JSON.stringify(fallback))
+  await chmod(terminal.fallback, 0o400)
   const [program = ''] = existsSync(terminal.program) ? readFileSync(terminal.program, 'utf8').split('\n') : []
   if (!existsSync(program)) await writeProgram(terminal, await findInstalledKubectl())
 }
