@@ -2,10 +2,12 @@ import { readFileSync } from 'node:fs'
 import { cp, mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
+import { labOf } from '../../engine/play/testing/lab.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { defineSystem, systemsOf } from '../../kube/systems/system.ts'
 import { viewOf } from '../../roles/testing/role-fixture.ts'
 import { runInProcess } from '../testing/in-process.ts'
+import { loadSystems } from './lab-systems.ts'
 
 const always = (name: string, requires: readonly string[] = []) =>
   defineSystem({ name, summary: '', vars: {}, requires, use: () => ({}) })
@@ -90,4 +92,25 @@ it('names the folder that cannot be loaded, and the reason', async () => {
   await mkdir(join(folder, 'notice'), { recursive: true })
   await writeFile(join(folder, 'notice/system.mjs'), 'export default () => ({ name: 1 })')
   expect((await check('')).output).toContain('exports no system')
+})
+
+async function useNamed(name: string, provider: 'local' | 'static', hasTokens = true): Promise<readonly string[]> {
+  const use = hasTokens ? "{ credentials: { certificate: [], tokens: ['client'] } }" : '{}'
+  const system = writeFolder({ 'system.mjs': `export default { name: '${name}', use: () => (${use}) }` })
+  return used(...(await loadSystems({ ...labOf([]), provider, systems: [system] })))
+}
+
+it.each(['identity', 'registry', 'network', 'parts', 'backups'])(
+  "refuses the name %s if the system's tokens would share a file with the lab's state",
+  async name => {
+    await expect(useNamed(name, 'local')).rejects.toThrow(`A system with credentials cannot be called ${name}`)
+    expect(await useNamed(name, 'local', false)).toEqual([name])
+  },
+)
+
+it.each([
+  ['locker', 'local'],
+  ['network', 'static'],
+] as const)('accepts the name %s with the provider %s', async (name, provider) => {
+  expect(await useNamed(name, provider)).toEqual([name])
 })

@@ -19,6 +19,7 @@ import {
   systemsOf,
   type UsedSystem,
 } from '../../kube/systems/system.ts'
+import { stateEntries } from '../state/entries.ts'
 import { findPlatform } from './platform.ts'
 import * as all from './systems.ts'
 
@@ -29,7 +30,7 @@ export const systems: readonly AnySystem[] = Object.values(all)
  * Loads systems from the inventory's folders (absolute, in `~` or relative to its file). Each has a `system.mjs` that
  * exports `({ defineSystem, resources }) => defineSystem({ ... })`. Their code runs with the rights of the user.
  */
-export async function loadSystems({ systems: folders = [], file }: LabHosts): Promise<readonly AnySystem[]> {
+export async function loadSystems({ systems: folders = [], file, provider }: LabHosts): Promise<readonly AnySystem[]> {
   const loaded = folders.map(async (written): Promise<AnySystem> => {
     const folder = resolve(dirname(file), expandHome(written))
     const invalid = (message: string, cause?: string) =>
@@ -49,10 +50,31 @@ export async function loadSystems({ systems: folders = [], file }: LabHosts): Pr
       throw invalid(`${program} exports no system with a name and a use() function`)
     assertKnownFields(system)
     if (systems.some(({ name }) => name === system.name)) throw invalid(`There is a system ${system.name} already`)
-    return { ...system, vars: system.vars ?? {}, folder: pathToFileURL(`${folder}/`) }
+    const guard = isStateFile(`${system.name}.json`, provider) && { use: refuseCredentials(system, program) }
+    return { ...system, ...guard, vars: system.vars ?? {}, folder: pathToFileURL(`${folder}/`) }
   })
   return Promise.all(loaded)
 }
+
+const isStateFile = (file: string, provider: string): boolean =>
+  file === 'network.json'
+    ? ['local', 'docker', 'vagrant'].includes(provider)
+    : [file, `${file}*`].some(entry => entry in stateEntries)
+
+/** Its tokens would be stored in a file that the lab needs. A system of that name without credentials works. */
+const refuseCredentials =
+  (system: AnySystem, place: string): AnySystem['use'] =>
+  (...args) => {
+    const use = system.use(...args)
+    if (!use?.credentials) return use
+    throw usageError({
+      code: 'system-invalid',
+      message: `A system with credentials cannot be called ${system.name}`,
+      place,
+      cause: `its tokens would be stored in ${system.name}.json, which the lab's state folder uses for something else`,
+      next: 'Give the system another name.',
+    })
+  }
 
 /** Node reports the line of a syntax error only if the file is its entry point. */
 async function explainLoadError({ message }: Error, program: string): Promise<string> {
