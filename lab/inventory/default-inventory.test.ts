@@ -63,9 +63,17 @@ const chooseForInit = (machine: Machine) => chooseProvider(text => announced.pus
 test.each([
   ['up', () => choose('up', outsideGroup)],
   ['a check', () => choose('up', outsideGroup, true)],
+  ['doctor', () => choose('doctor', outsideGroup)],
   ['init', () => chooseForInit(outsideGroup)],
-])('without a terminal, %s says why Docker cannot be used, and goes on', async (_, run) => {
+])('without a terminal, %s says that the lab needs no Docker, and gives no advice on it', async (_, run) => {
   expect(await run()).toBe('local')
+  expect(announced[0]).toMatch(/^This lab has local hosts, which need no Docker/)
+  expect(announced[0]).toContain(cause)
+  expect(announced.join()).not.toContain('usermod')
+})
+
+test('where local hosts cannot run, doctor says how to fix Docker', async () => {
+  await choose('doctor', { ...outsideGroup, whyNotLocal: mac.whyNotLocal })
   expect(announced[0]).toContain(`${cause}\nusermod`)
 })
 
@@ -76,7 +84,9 @@ test('on a terminal, the user can fix Docker first', async () => {
   })
   process.stderr.isTTY = true
   typeAnswers('no')
-  await expect(choose('up', outsideGroup)).rejects.toMatchObject({ failure: { code: 'not-confirmed' } })
+  await expect(choose('up', outsideGroup)).rejects.toMatchObject({
+    failure: { code: 'not-confirmed', next: expect.stringContaining('usermod') },
+  })
   expect(await chooseInventory({ buildsLab: true, check: false, yes: true }, () => {}, outsideGroup)).toBe('local')
   expect(await choose('up', { ...outsideGroup, ...noDocker })).toBe('local')
 })

@@ -177,7 +177,12 @@ export async function chooseInventory(
   const found = await findDockerInventory(machine)
   if ('obstacle' in found) {
     if (!creates) {
-      if (isInstalled(found.docker)) announce(describeUnusableDocker(found.docker))
+      if (isInstalled(found.docker))
+        announce(
+          whyNotLocal === undefined
+            ? `${localHostsText} ${describeUnusableDocker(found.docker)}`
+            : `${describeUnusableDocker(found.docker)}${found.docker.next ? `${found.docker.next}\n` : ''}`,
+        )
       return defaultInventory
     }
     if (whyNotLocal !== undefined)
@@ -189,8 +194,8 @@ export async function chooseInventory(
         next: `${found.obstacle}\nFor a new lab of local hosts: ${commandFor({ asked: { inventory: defaultInventory } }, 'up')}`,
       })
     if (isInstalled(found.docker)) await confirmLocalHosts(found.docker, announce, yes)
-    else announce('Docker is not installed. ')
-    announce('This lab has local hosts, which need no Docker. If you made a lab with sudo, it still needs sudo.\n')
+    else announce(`${localHostsText} Docker is not installed.\n`)
+    announce('If you made a lab with sudo, it still needs sudo.\n')
     return defaultInventory
   }
   const { inventory } = found
@@ -216,16 +221,18 @@ export async function chooseProvider(
 const isInstalled = (docker: Failure | undefined): docker is Failure =>
   docker !== undefined && docker.code !== 'tool-missing'
 
-const describeUnusableDocker = ({ message, cause, next }: Failure): string =>
-  `Docker is installed, but cannot be used: ${cause ?? message}\n${next ? `${next}\n` : ''}`
+const localHostsText = 'This lab has local hosts, which need no Docker.'
+
+const describeUnusableDocker = ({ message, cause }: Failure): string =>
+  `Docker is installed, but cannot be used: ${cause ?? message}\n`
 
 /** A stopped daemon takes seconds to fix, and a lab keeps its provider. So a user at a terminal decides. */
 async function confirmLocalHosts(docker: Failure, announce: (text: string) => void, yes = false): Promise<void> {
+  if (yes || !hasTerminal()) return announce(`${localHostsText} ${describeUnusableDocker(docker)}`)
   announce(describeUnusableDocker(docker))
-  if (yes || !hasTerminal()) return
-  const next = 'Fix Docker as described above, and run the same command again.'
-  if (!(await ask('Use local hosts instead? Their first start can take much longer. (yes/no) ', next)))
-    throw usageError(notChosen(next))
+  const next = `${docker.next ?? 'Fix Docker.'}\nThen run the same command again.`
+  const question = 'Use local hosts, which need no Docker? Their first start can take much longer. (yes/no) '
+  if (!(await ask(question, next))) throw usageError(notChosen(next))
 }
 
 const listLabsWithHosts = (): readonly string[] =>
