@@ -1,6 +1,6 @@
 import { chmodSync, utimesSync } from 'node:fs'
 import { join } from 'node:path'
-import { beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, test, vi } from 'vitest'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
 import { writeFiles } from '../../../engine/testing/files.ts'
@@ -8,8 +8,11 @@ import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { buildContext } from '../../../kube/images/context.ts'
 import { readBuildLog } from '../../../kube/registry/builds.ts'
 import { systemsFact } from '../../../kube/systems/system.ts'
+import type { LabParts } from '../../../mirror/lab-parts.ts'
 import { allImages, referenceOf } from '../../../roles/images/role.ts'
 import { removeOldBuilds } from '../../commands/up/old-builds.ts'
+import { partsOfRun } from '../sources/parts.ts'
+import { confirmUpdate } from '../sources/update.ts'
 import { keepUserImages } from './kept-images.ts'
 
 const folder = useEmptyFolder()
@@ -34,14 +37,17 @@ beforeEach(() => {
   logEarlierBuild(Date.now() + 60_000)
 })
 
-/** Performs the steps of `up` that concern the log, and returns the tag that is pushed and deployed. */
-async function up({ check = false, update = false } = {}): Promise<string | undefined> {
-  const run = createRun({
+const start = (check: boolean) =>
+  createRun({
     lab: { ...labOf(['a']), groups: new Map([['registry', ['a']]]) },
     stateFolder,
     options: { check },
     known: { [systemsFact]: [{ name: 'shop', vars: {}, use: () => ({ builds: { web: build } }) }] },
   })
+
+/** Performs the steps of `up` that concern the log, and returns the tag that is pushed and deployed. */
+async function up({ check = false, update = false } = {}): Promise<string | undefined> {
+  const run = start(check)
   if (!update) await keepUserImages().perform(run)
   const view = run.view('a')
   const tag = allImages(view).find(({ name }) => name === 'web')?.tag
@@ -86,4 +92,18 @@ test('a chmod between the earlier build and the first run of this release counts
 test('an update gives it a new image for good', async () => {
   await up()
   expect([await up({ update: true }), await up()]).toEqual([currentTag(), currentTag()])
+})
+
+test('an update names the image as long as the lab has the earlier one', async () => {
+  async function planUpdate(): Promise<readonly string[]> {
+    const run = start(true)
+    const parts = { source: 'upstream', parts: {}, images: {}, officialImages: {} } as LabParts
+    vi.spyOn(partsOfRun(run), 'stored', 'get').mockReturnValue(parts)
+    partsOfRun(run).isUpdate = true
+    await confirmUpdate(run, parts)
+    return run.reminders
+  }
+  expect(await planUpdate()).toEqual([expect.stringContaining('replaces the pods of web')])
+  await up({ update: true })
+  expect(await planUpdate()).toEqual([expect.stringContaining('replaces no pod')])
 })

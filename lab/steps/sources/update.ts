@@ -9,8 +9,10 @@ import type { Run } from '../../../engine/play/run/run.ts'
 import { promptYesNo } from '../../../engine/play/steps/confirm.ts'
 import { sharedTarget, stopHosts } from '../../../engine/play/steps/hosts.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
+import { chooseTag } from '../../../kube/images/kept-tags.ts'
 import { imageId } from '../../../kube/lab-versions.ts'
 import { podDataLosses } from '../../../kube/manifest/losses.ts'
+import { readBuildLog } from '../../../kube/registry/builds.ts'
 import { systemImages } from '../../../kube/systems/images.ts'
 import { systemsOf } from '../../../kube/systems/system.ts'
 import type { LabParts } from '../../../mirror/lab-parts.ts'
@@ -55,6 +57,16 @@ function listReplacedPods({ lab }: Run, before: LabParts, after: LabParts): read
   return changedKeys(imagesOf(before), imagesOf(after)).map(id => id.replace(/ .*/, ''))
 }
 
+/** The user's images that the lab has kept from an earlier release. */
+async function listKeptImages(run: Run): Promise<readonly string[]> {
+  const log = await readBuildLog(run.stateFolder)
+  if (log.builds.length === 0) return []
+  const view = run.view(sharedTarget)
+  return systemImages(systemsOf(view), platformOf(view))
+    .filter(({ context }) => context.tagWithoutModes && chooseTag(log, context) !== context.tag)
+    .map(({ context }) => context.name)
+}
+
 /** The data that exists only in the pods of systems with a new image. Reads the manifests, as the lab may be stopped. */
 function listPodLosses(run: Run, before: LabParts, after: LabParts): readonly HostLoss[] {
   const ids = changedKeys(tagsOf(before), tagsOf(after))
@@ -83,7 +95,8 @@ const withoutUpdate = 'Without --update, the lab keeps its parts.'
 export async function confirmUpdate(run: Run, next: LabParts): Promise<void> {
   const { stored, isUpdate } = partsOfRun(run)
   if (!stored || !isUpdate) return
-  const [hosts, pods] = [listRestartedHosts(run, stored, next), listReplacedPods(run, stored, next)]
+  const hosts = listRestartedHosts(run, stored, next)
+  const pods = [...new Set([...listReplacedPods(run, stored, next), ...(await listKeptImages(run))])]
   const restarts = hosts.length > 0 ? `${hosts.join(', ')} with a new kernel` : 'no host'
   const text = `The update restarts ${restarts}, and replaces ${pods.length > 0 ? `the pods of ${pods.join(', ')}` : 'no pod'}.`
   const losses = listPodLosses(run, stored, next)
