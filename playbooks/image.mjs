@@ -12,6 +12,7 @@ await command('image', {
     { flags: '-f, --file <path>', help: 'build: the Dockerfile (default: the one in the folder)' },
     { flags: '--build-arg <name=value>', help: 'build: the value of an ARG (repeatable)', repeats: true },
     { flags: '--target <stage>', help: 'build: the stage to build' },
+    { flags: '--no-cache', help: 'build: run every instruction again' },
   ],
   examples: [
     'build -t hola .         then: kubectl create deployment hola --image=hola',

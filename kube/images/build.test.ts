@@ -2,7 +2,9 @@ import { join } from 'node:path'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { write, writeProgram } from '../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { builders, findBuilder } from './build.ts'
+import { builders, findBuilder, withBuiltImage } from './build.ts'
+import { buildContext } from './context.ts'
+import { ImageCache } from './image-cache.ts'
 import { useFakePrograms } from './testing/fake-programs.ts'
 
 const program = useFakePrograms()
@@ -81,4 +83,20 @@ printf 'subprocess exited with status 3\\nError: building at STEP "RUN make it":
     const stderr = expect.arrayContaining(['why it failed', 'Error: building at STEP "RUN make it": exit status 3'])
     await expect(build).rejects.toMatchObject({ failure: { code: 'image-build-failed', stderr } })
   }
+})
+
+test('noCache passes over the cached image, and reaches the builder', async () => {
+  vi.stubEnv('XDG_CACHE_HOME', bin)
+  writeProgram(bin, 'docker', 'case $1 in version) echo 27.1.2 ;; *) echo "$@" >&2; exit 1 ;; esac')
+  const dockerfile = join(bin, 'web/Dockerfile')
+  write(dockerfile, 'FROM scratch')
+  const context = buildContext({ name: 'web', folder: join(bin, 'web'), dockerfile }, 'linux/amd64')
+  const cache = new ImageCache(bin)
+  vi.spyOn(cache, 'find').mockResolvedValue({} as never)
+  const use = vi.fn()
+  await withBuiltImage(context, use, { cache })
+  await expect(withBuiltImage({ ...context, noCache: true }, use, { cache })).rejects.toMatchObject({
+    failure: { stderr: [expect.stringContaining(' --no-cache ')] },
+  })
+  expect(use).toHaveBeenCalledOnce()
 })

@@ -46,14 +46,14 @@ export async function withBuiltImage(
   use: (image: Image) => Promise<void>,
   environment: BuildEnvironment = {},
 ): Promise<void> {
-  const cached = await environment.cache?.find(context)
+  const cached = context.noCache ? undefined : await environment.cache?.find(context)
   if (cached) return use(cached)
   const folder = await createBuildFolder()
   try {
     const uncompressed = await (context.saved
-      ? loadImage(context.saved, folder)
+      ? loadImage(context.saved, folder, environment.signal)
       : buildImage(context, folder, environment))
-    const image = await compressLayers(uncompressed, folder)
+    const image = await compressLayers(uncompressed, folder, environment.signal)
     // A failure to cache the image, as on a full disk, must not fail the build.
     await environment.cache?.save(context, image).catch(() => undefined)
     await use(image)
@@ -189,7 +189,7 @@ async function unpack({ blobs: [_config, ...layers] }: Image, into: string): Pro
 }
 
 /** Input and output of an image builder. */
-interface BuildRequest extends Omit<ImageBuild, 'folder'> {
+interface BuildRequest extends Omit<ImageBuild, 'folder'>, Pick<ImageContext, 'noCache'> {
   readonly tag: string
   readonly platform: string
   /** Prepared build context. */

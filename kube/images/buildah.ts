@@ -15,10 +15,13 @@ export const unshareCommand = ['unshare', '--mount', '--pid', '--fork', '--kill-
 export const buildOptions = ({
   target,
   args = {},
+  noCache,
 }: {
   readonly target?: string | undefined
   readonly args?: ImageBuild['args']
+  readonly noCache?: boolean | undefined
 }): readonly string[] => [
+  ...(noCache ? ['--no-cache'] : []),
   ...(target === undefined ? [] : ['--target', target]),
   ...Object.entries(args).flatMap(([name, value]) => ['--build-arg', `${name}=${value}`]),
 ]

@@ -38,6 +38,8 @@ export interface ImageContext extends ImageSource, ImageBuild {
   readonly files: readonly string[]
   /** Kind of the program that is built into the context before the Dockerfile runs. */
   readonly program?: ImageProgram
+  /** Every instruction runs again, whatever the caches have. */
+  readonly noCache?: boolean | undefined
   /** If set, the image is loaded from its archive, and nothing is built. */
   readonly saved?: SavedImage
 }

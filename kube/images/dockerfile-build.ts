@@ -21,6 +21,7 @@ export interface DockerfileBuildOptions extends PullOptions {
   /** Values for `ARG`. */
   readonly args?: Readonly<Record<string, string>> | undefined
   readonly target?: string | undefined
+  readonly noCache?: boolean | undefined
   /** Folders of base images (OCI image layouts) by their fully qualified names. The others are pulled. */
   readonly bases?: ReadonlyMap<string, string>
   /** Set if `cache` is to keep the layers. It changes with every file of the context. */
@@ -145,7 +146,7 @@ async function build(
   { images, sources }: { readonly images: readonly BaseImage[]; readonly sources: PackageSources },
   onStep: (step: BuildStep) => void,
 ): Promise<void> {
-  const { file, context, platform, scratch, args, target } = request
+  const { file, context, platform, scratch, args, target, noCache } = request
   const cacheKey = store.layerCache?.tag
   const aliases = images.filter(isPinned).map(image => ({ ...image, alias: aliasOf(image) }))
   const { text, stages } = await adaptDockerfile({ ...request, cacheKey, aliases }, Object.keys(sources.variables))
@@ -167,7 +168,7 @@ async function build(
       dockerfile,
     ],
     ...['--ignorefile', '/dev/null'],
-    ...buildOptions({ target, args: { ...sources.variables, ...args } }),
+    ...buildOptions({ target, noCache, args: { ...sources.variables, ...args } }),
     // For `COPY --from`. buildah compares these names before it replaces the variables of a `FROM`.
     ...aliases.flatMap(({ written, alias }) => ['--build-context', `${written}=container-image://${alias}`]),
     ...mounts.flatMap(mount => ['--volume', mount]),

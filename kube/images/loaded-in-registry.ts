@@ -2,10 +2,19 @@
 
 import type { HostWriter } from '../../engine/resource/host.ts'
 import { type Answer, present, type Resource } from '../../engine/resource/resource.ts'
+import { sha256 } from '../../engine/resources/content.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { registryGcScript } from '../registry/builds.ts'
-import { registry } from '../registry/target.ts'
-import { type ImageVersion, type LoadedRecord, loadedPrefix, locateInRegistry, shortenName } from './loaded.ts'
+import type { Descriptor } from '../registry/oci-layout.ts'
+import { type LabRegistryWriter, registry } from '../registry/target.ts'
+import {
+  type ImageVersion,
+  type LoadedRecord,
+  loadedPrefix,
+  locateInRegistry,
+  shortenName,
+  stripTag,
+} from './loaded.ts'
 
 /** Digests by the folder of a tag or of a manifest, relative to `repositories`. */
 type Links = Readonly<Record<string, string>>
@@ -85,6 +94,43 @@ export function loadedInRegistry(folder: string, record: LoadedRecord): Resource
       if (unused.some(path => path.includes('/_manifests/revisions/'))) await collectLayers(on, folder)
     },
   }
+}
+
+/**
+ * Gives the staged image of `name` an ID of its own, by a label, if one of `others` has its ID in another repository. A
+ * kubelet that has pulled an ID from one repository wants to check the credentials for any other, which the pull policy
+ * Never forbids (KEP-2535).
+ */
+export async function separateId(
+  writer: Pick<LabRegistryWriter, 'manifestOf' | 'configOf' | 'push'>,
+  name: string,
+  others: readonly ImageVersion[],
+): Promise<void> {
+  async function readManifest(name: string, reference: string) {
+    const { mediaType, content } = await writer.manifestOf(locateInRegistry(name).repository, reference)
+    return { mediaType, fields: JSON.parse(content.toString()) as { readonly config: Descriptor } }
+  }
+  const foreign = others.filter(other => stripTag(other.name) !== stripTag(name))
+  if (foreign.length === 0) return
+  const { mediaType, fields } = await readManifest(name, stagingTag)
+  // The registry may have lost some.
+  const manifests = await Promise.all(
+    foreign.map(other => readManifest(other.name, other.digest).catch(() => undefined)),
+  )
+  if (!manifests.some(other => other?.fields.config.digest === fields.config.digest)) return
+
+  const { repository } = locateInRegistry(name)
+  const config = JSON.parse(await writer.configOf(repository, fields.config.digest))
+  config.config = { ...config.config, Labels: { ...config.config?.Labels, 'andamio.repository': stripTag(name) } }
+  const labelled = Buffer.from(JSON.stringify(config))
+  const blob = { content: labelled, digest: sha256(labelled), bytes: labelled.length }
+  // A descriptor may embed its content as `data`, so only the media type stays.
+  const descriptor = { mediaType: fields.config.mediaType, digest: blob.digest, size: blob.bytes }
+  const content = Buffer.from(JSON.stringify({ ...fields, config: descriptor }))
+  await writer.push(repository, stagingTag, {
+    manifest: { mediaType, content, digest: sha256(content) },
+    blobs: [blob],
+  })
 }
 
 /** Deletes unfinished uploads, and the layers of no image. */

@@ -149,6 +149,12 @@ export class RegistryClient {
     return { mediaType: headers['content-type'] ?? '', content: Buffer.from(body), digest: sha256(body) }
   }
 
+  /** The JSON of an image's configuration, from a registry that serves blobs itself. */
+  async configOf(repository: string, digest: string): Promise<string> {
+    const response = await this.#call({ method: 'GET', path: `/v2/${repository}/blobs/${digest}`, repository })
+    return this.#expect(isSuccess, `read ${digest} of ${repository}`, response).body
+  }
+
   /** Uploads missing blobs and then the manifest, so that a tag never names an incomplete image. */
   async push(repository: string, tag: string, { manifest, blobs }: Image, onSent?: OnSent): Promise<void> {
     for (const blob of blobs) await this.#pushBlob(repository, blob, onSent)

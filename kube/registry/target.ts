@@ -69,6 +69,7 @@ function createSession(
     writerFor: () => ({
       ...retryingWriter(pusher, lab.signal),
       manifestOf: (repository, reference) => puller.manifestOf(repository, reference),
+      configOf: (repository, digest) => puller.configOf(repository, digest),
       async record({ name, tag }) {
         // Errors are ignored here: the next probe reports an unreachable registry.
         const digest = await puller.digestOf(name, tag).catch(() => undefined)
@@ -94,7 +95,7 @@ export interface RegistryWriter {
   record?(build: BuildRef): Promise<void>
 }
 
-interface LabRegistryWriter extends RegistryWriter, Pick<RegistryClient, 'manifestOf'> {}
+export interface LabRegistryWriter extends RegistryWriter, Pick<RegistryClient, 'manifestOf' | 'configOf'> {}
 
 /**
  * Retries if that may help: a registry that was just restarted may not listen yet, and a public one may send

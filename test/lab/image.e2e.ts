@@ -51,6 +51,15 @@ step('a build runs, and up changes nothing', async () => {
   expect(changedIds(await lab.succeed('up'))).toEqual([])
 })
 
+step('a second name works with Never on a node that has pulled the first', async () => {
+  await lab.succeed('image', 'build', '--no-cache', '-t', 'hola', '-t', 'ana/hola:v1', sources)
+  await expectPage('first')
+  await lab.kubectl('run second --image=ana/hola:v1 --restart=Never --image-pull-policy=Never')
+  await expect.poll(() => lab.kubectl('get pod second'), patience).toContain('Completed')
+  await lab.kubectl('delete pod second')
+  await lab.succeed('image', 'remove', 'ana/hola:v1')
+})
+
 step('a rebuild runs, and names the workload to restart', async () => {
   await lab.kubectl('create deployment web --image=hola -- sleep infinity')
   await lab.kubectl('rollout status deployment/web')

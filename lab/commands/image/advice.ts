@@ -2,7 +2,6 @@
 
 import { AndamioError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { suggest, summarize } from '../../../engine/play/ending/closing.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import type { Loss } from '../../../engine/report/events.ts'
 import { type ImageVersion, type LoadedImage, qualifyName, shortenName, stripTag } from '../../../kube/images/loaded.ts'
@@ -10,7 +9,7 @@ import type { ImageUser } from '../../../kube/images/users.ts'
 import { indexBy } from '../../../kube/manifest/catalog.ts'
 import { describeAge } from '../backup/history.ts'
 
-type Advised = Pick<Run, 'emit' | 'lab' | 'remind'>
+type Advised = Pick<Run, 'emit' | 'lab' | 'ending'>
 
 const formatUsers = (users: readonly ImageUser[]): string =>
   [
@@ -32,7 +31,7 @@ export function adviseOnAdded(
   )
   const foreign = outdated.filter(({ name, imageId }) => imageId && !earlier.some(image => image.name === name))
   for (const [name, group] of indexBy(foreign, user => [user.name]))
-    run.remind(
+    run.ending.remind(
       `${formatUsers(group)} got ${shortenName(name)} from elsewhere, and will get your image at the next restart. ` +
         `To undo that: ${commandFor(run.lab, 'image', 'remove', shortenName(name))}`,
     )
@@ -41,18 +40,18 @@ export function adviseOnAdded(
   if (first && !users.some(user => added.some(({ name }) => name === user.name))) {
     const deployment = stripTag(first.name).replace(/.*\//, '').replace(/[._]+/g, '-')
     const args = ['create', 'deployment', deployment, '--image', shortenName(first.name)]
-    suggest(run, commandFor(run.lab, 'kubectl', ...args), 'to run it')
+    run.ending.suggest(commandFor(run.lab, 'kubectl', ...args), 'to run it')
   }
 }
 
 function suggestRestarts(run: Advised, outdated: readonly ImageUser[]): void {
   const workloads = outdated.filter(({ workload }) => !workload.startsWith('pod/'))
   const pods = outdated.filter(user => !workloads.includes(user) && !user.isMissing)
-  if (pods.length > 0) summarize(run, 'to recreate', formatUsers(pods))
-  if (workloads.length > 0) summarize(run, 'to restart', formatUsers(workloads))
+  if (pods.length > 0) run.ending.summarize('to recreate', formatUsers(pods))
+  if (workloads.length > 0) run.ending.summarize('to restart', formatUsers(workloads))
   for (const [namespace, group] of indexBy(workloads, user => [user.namespace])) {
     const args = ['rollout', 'restart', '-n', namespace, ...new Set(group.map(({ workload }) => workload))]
-    suggest(run, commandFor(run.lab, 'kubectl', ...args), 'to run the new image')
+    run.ending.suggest(commandFor(run.lab, 'kubectl', ...args), 'to run the new image')
   }
 }
 
@@ -74,7 +73,7 @@ export function warnIfOlder(
 ): void {
   const replaced = loaded.find(({ name, digest }) => name === added.name && digest !== added.digest)
   if (!replaced || created === undefined || created >= Date.parse(replaced.time)) return
-  run.remind(
+  run.ending.remind(
     `This ${shortenName(added.name)} was built ${describeAge(Date.now() - created)}, before the lab got its previous one. ` +
       'If that came from `image build`, build it again, and skip the load.',
   )

@@ -1,12 +1,14 @@
 import { resolve } from 'node:path'
 import { expect, test, vi } from 'vitest'
 import { usageError } from '../../../engine/errors.ts'
-import { labOf } from '../../../engine/play/testing/lab.ts'
+import { labOf, runningOnLocalhost } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
+import { typeAnswers } from '../../../engine/play/testing/terminal.ts'
+import { absent, present } from '../../../engine/resource/resource.ts'
 import { sha256 } from '../../../engine/resources/content.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
-import { parseName, writeLoaded } from '../../../kube/images/loaded.ts'
+import { parseName, readLoaded, writeLoaded } from '../../../kube/images/loaded.ts'
 import { listImageUsers } from '../../../kube/images/users.ts'
 import { type AppImageUse, describeOrigins } from '../../inventory/lab-images.ts'
 import { selectExternalImages } from '../../inventory/lab-registries.ts'
@@ -25,6 +27,7 @@ const lineOf = (action: string, more: Partial<CommandLine> = {}): CommandLine =>
   args: { action },
   rest: [],
   values: {},
+  extra: {},
   ...more,
 })
 
@@ -57,10 +60,13 @@ test("build takes Docker's flags", () => {
   vi.stubEnv('FROM_SHELL', 'yes')
   const lists = { tag: ['hola', 'hola:latest'], buildArg: ['A=b=c', 'EMPTY=', 'FROM_SHELL', 'NOT_SET'] }
   expect(
-    parseRequest(lineOf('build', { rest: [stateFolder], values: { file: 'prod', target: 'web' }, lists })),
+    parseRequest(
+      lineOf('build', { rest: [stateFolder], values: { file: 'prod', target: 'web' }, lists, extra: { cache: false } }),
+    ),
   ).toEqual({
     action: 'build',
     names: [hola.name],
+    noCache: true,
     build: {
       name: 'hola',
       folder: stateFolder,
@@ -77,6 +83,7 @@ test.each([
   ['needs one folder', lineOf('build', { lists: { tag: ['a'] } })],
   ['not a folder', lineOf('build', { rest: ['package.json'], lists: { tag: ['a'] } })],
   ['has no flag --build-arg', lineOf('load', { rest: ['a'], lists: { buildArg: ['A=1'] } })],
+  ['has no flag --no-cache', lineOf('load', { rest: ['a'], extra: { cache: false } })],
   ['needs an image', lineOf('rm')],
 ])('a slip is refused: %s', (message, line) => {
   expect(() => parseRequest(line)).toThrow(message)
@@ -107,9 +114,9 @@ test('names the workloads that run another image, and warns if they have pulled 
     'deployment/web, statefulset/db',
     expect.stringContaining('rollout restart -n default deployment/web statefulset/db'),
   ])
-  expect(run.reminders).toEqual([])
+  expect(run.ending.reminders).toEqual([])
   adviseOnAdded(run, [hola], [], users)
-  expect(run.reminders).toEqual([expect.stringContaining('hola:latest from elsewhere')])
+  expect(run.ending.reminders).toEqual([expect.stringContaining('hola:latest from elsewhere')])
 })
 
 test('a load after a build says that the lab has the image', () => {
@@ -125,10 +132,23 @@ test.each([
 ])('a load warns only if it goes back in time: %s', (_, digest, offset, warnings) => {
   const { run } = start()
   warnIfOlder(run, { ...hola, digest }, Date.parse(hola.time) + offset, [hola])
-  expect(run.reminders).toHaveLength(warnings)
+  expect(run.ending.reminders).toHaveLength(warnings)
 })
 
-test('a removal asks only if pods use the image', () => {
+test('a removal asks if pods use the image, and keeps it after the answer no', async () => {
+  await load()
+  const { run } = start()
+  run.hosts.found = new Map([['nfs', runningOnLocalhost]])
+  const reader = { digestOf: async () => absent, list: async () => [podOf('web-5d', 'ReplicaSet', {})] }
+  vi.spyOn(run.hosts, 'api').mockResolvedValue(present({ reader }) as never)
+  const questions = typeAnswers('no')
+  const [step] = manageImages(lineOf('remove', { rest: ['hola'] }))
+  await expect(step?.perform(run)).rejects.toMatchObject({ failure: { code: 'not-confirmed' } })
+  expect(questions).toEqual([expect.stringMatching(/hola:latest.*in use by deployment\/web/)])
+  expect(readLoaded(stateFolder)).toEqual({ images: [hola], obsolete: [] })
+})
+
+test('only the removal of an image that pods use needs consent', () => {
   const users = listImageUsers([podOf('web-5d', 'ReplicaSet', {})])
   expect(describeRemoval(hola.name, users)).toMatchObject({
     consent: 'none',
@@ -149,7 +169,7 @@ test('status names the command for an image that is not found, unless it is load
 test('up does nothing for a lab without loaded images', async () => {
   const { run, texts } = start()
   await distributeLoadedImages().perform(run)
-  expect([texts, run.roundTrips()]).toEqual([[], 0])
+  expect([texts, run.hosts.roundTrips()]).toEqual([[], 0])
 })
 
 test('down and backup name the images', async () => {
@@ -161,7 +181,7 @@ test('down and backup name the images', async () => {
     'with the image hola:latest',
   ])
   remindOfLoadedImages(run)
-  expect(run.reminders).toEqual([expect.stringContaining('lacks your loaded images: hola:latest')])
+  expect(run.ending.reminders).toEqual([expect.stringContaining('lacks your loaded images: hola:latest')])
 })
 
 test("an app's plan asks no registry for a loaded image, except as a base image", async () => {

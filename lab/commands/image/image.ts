@@ -4,8 +4,8 @@ import pLimit from 'p-limit'
 import { AndamioError, exitCode, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { adviseUp, hasHosts } from '../../../engine/play/context.ts'
-import { conclude } from '../../../engine/play/ending/closing.ts'
 import { defineStep, type Step, withPlay } from '../../../engine/play/plays/step.ts'
+import type { Hosts } from '../../../engine/play/run/hosts.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { counted, formatNameRanges, labelLab, megabytes } from '../../../engine/report/text.ts'
 import { Late } from '../../../engine/resource/late.ts'
@@ -48,15 +48,13 @@ export function manageImages(line: CommandLine): readonly Step[] {
     if (request.action === 'remove') return remove(run, host, request.names)
     await findPlatform(run)
     await add(run, host, () =>
-      request.action === 'build'
-        ? pushBuild(run, request.build, request.names)
-        : pushLocal(run, request.sources, request.names),
+      request.action === 'build' ? pushBuild(run, request) : pushLocal(run, request.sources, request.names),
     )
   }
   return [defineStep({ title: 'Manage images', perform })]
 }
 
-function list(run: Run): void {
+function list(run: Pick<Run, 'lab' | 'stateFolder' | 'emit' | 'ending'>): void {
   const { images } = readLoaded(run.stateFolder)
   const print = (text: string, data?: LoadedImage) =>
     run.emit({ type: 'notice', level: 'info', shown: true, text, ...(data && { data }) })
@@ -72,7 +70,7 @@ function list(run: Run): void {
       image,
     )
   }
-  conclude(run, `the lab "${run.lab.name}" has ${counted(images.length, 'loaded image')}`)
+  run.ending.conclude(`the lab "${run.lab.name}" has ${counted(images.length, 'loaded image')}`)
 }
 
 async function add(run: Run, host: string, push: () => Promise<readonly LoadedImage[]>): Promise<void> {
@@ -97,7 +95,7 @@ async function add(run: Run, host: string, push: () => Promise<readonly LoadedIm
   await commit(run, after)
   adviseOnAdded(run, added, before.images, users)
   const subject = `${names.map(shortenName).join(', ')} ${names.length === 1 ? 'is' : 'are'}`
-  conclude(run, `${subject} on ${counted(runningNodes(run).length, 'node')}`)
+  run.ending.conclude(`${subject} on ${counted(runningNodes(run.hosts).length, 'node')}`)
 }
 
 /** Frees the space of a failed push, and returns its error. The registry's own answer does not name a full disk. */
@@ -107,8 +105,8 @@ async function cleanUpPush(run: Run, host: string, error: AndamioError): Promise
     (await tryReadOn(run, host, sh`df --output=avail -BM ${folder} | tail -n 1`)) ?? '',
     10,
   )
-  await run
-    .hostWriter(host)
+  await run.hosts
+    .writer(host)
     .then(on => collectLayers(on, folder))
     .catch(() => undefined)
   if (!(freeMiB < 10)) return error
@@ -121,9 +119,10 @@ async function cleanUpPush(run: Run, host: string, error: AndamioError): Promise
 }
 
 async function pullOnNodes(run: Run, images: readonly LoadedImage[]): Promise<void> {
-  const [nodes, limit] = [runningNodes(run), pLimit(run.options.forks)]
+  const nodes = runningNodes(run.hosts)
+  const limit = pLimit(run.options.forks)
   async function pullOn(node: string): Promise<void> {
-    for (const image of images) await pullLoaded(await run.hostWriter(node), image)
+    for (const image of images) await pullLoaded(await run.hosts.writer(node), image)
   }
   const results = await withPlay(run, 'Pull the layers', nodes, () =>
     Promise.allSettled(nodes.map(node => limit(pullOn, node))),
@@ -151,9 +150,9 @@ async function remove(run: Run, host: string, names: readonly string[]): Promise
     })
   const users = await findUsers(run)
   const losses = names.map(name => ({ host, ...describeRemoval(name, users) }))
-  await run.consent(losses, { ignoresBackups: true })
+  await run.gate.consent(losses, { ignoresBackups: true })
   await commit(run, replaceImages(record, names, []))
-  conclude(run, `removed ${names.map(shortenName).join(', ')}`)
+  run.ending.conclude(`removed ${names.map(shortenName).join(', ')}`)
 }
 
 /** Once the record is written, `up` can finish the rest. */
@@ -162,38 +161,39 @@ async function commit(run: Run, record: LoadedRecord): Promise<void> {
   const mirrors = isUpstream && sourceOfLab(run) === 'mirror' ? await findRegistryMirrors(run) : {}
   await run.lease?.permit()
   await writeLoaded(run.stateFolder, record)
-  run.setFact(
+  run.facts.set(
     loadedImagesFact,
     record.images.map(({ name }) => name),
   )
-  const nodes = runningNodes(run)
+  const nodes = runningNodes(run.hosts)
   const settingsOf = (node: string) => [
     ...(isUpstream ? upstreamRegistries(run.view(node), new Late('mirrors', () => mirrors)) : []),
     otherRegistries(run.view(node)),
   ]
   await distribute(run, nodes, { settingsOf })
-  const others = run.hostsIn('cluster').filter(node => !nodes.includes(node))
+  const others = run.hosts.inGroup('cluster').filter(node => !nodes.includes(node))
   if (others.length > 0)
-    run.remind(
+    run.ending.remind(
       `Not running, and so left out: ${formatNameRanges(others)}. To start and update: ${commandFor(run.lab, 'up')}`,
     )
 }
 
-const runningNodes = (run: Run): readonly string[] =>
-  run.hostsIn('cluster').filter(node => run.found.get(node)?.is === 'running')
+const runningNodes = (hosts: Hosts): readonly string[] =>
+  hosts.inGroup('cluster').filter(node => hosts.found.get(node)?.is === 'running')
 
 /** Images need no API server, so a cluster that does not answer costs only the advice. */
-async function findUsers(run: Run): Promise<readonly ImageUser[]> {
-  const pods = await run
+async function findUsers({ hosts, ending }: Pick<Run, 'hosts' | 'ending'>): Promise<readonly ImageUser[]> {
+  const pods = await hosts
     .api(cluster)
     .then(api => (api.is === 'present' ? api.state.reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }) : undefined))
     .catch(() => undefined)
-  if (!pods) run.remind('The cluster does not answer, so it is unknown which pods still run an earlier image.')
+  if (!pods) ending.remind('The cluster does not answer, so it is unknown which pods still run an earlier image.')
   return listImageUsers(pods ?? [])
 }
 
 function requireRegistryHost(run: Run): string {
-  const [{ lab }, host] = [run, registryHost(run)]
+  const { lab } = run
+  const host = registryHost(run)
   const lacks = (what: string, next: string) =>
     usageError({
       code: 'image-impossible',
@@ -211,13 +211,16 @@ function requireRegistryHost(run: Run): string {
   return host
 }
 
-async function requireRunning(run: Run, host: string): Promise<void> {
+async function requireRunning(run: Pick<Run, 'lab' | 'heldBy' | 'hosts'>, host: string): Promise<void> {
   const missing = (message: string, advice: string) =>
     new AndamioError({ code: 'image-impossible', message, next: adviseUp(run, advice) }, exitCode.unreachable)
-  if (!hasHosts(run)) throw missing(`The ${labelLab(run.lab.name)} does not exist`, 'Build it')
-  if (run.found.get(host)?.is !== 'running')
+  if (!hasHosts(run.hosts)) throw missing(`The ${labelLab(run.lab.name)} does not exist`, 'Build it')
+  if (run.hosts.found.get(host)?.is !== 'running')
     throw missing(`${host}, the host of the lab's registry, is not running`, 'Start it')
-  const [ofRegistry, ofCluster] = await Promise.all([run.api(registry), run.api(cluster).catch(() => undefined)])
+  const [ofRegistry, ofCluster] = await Promise.all([
+    run.hosts.api(registry),
+    run.hosts.api(cluster).catch(() => undefined),
+  ])
   if (ofCluster?.is === 'absent') throw missing(`The ${labelLab(run.lab.name)} has no cluster yet`, 'Build it')
   const answer = ofRegistry.is === 'present' ? await ofRegistry.state.reader.digestOf('probe', 'latest') : undefined
   if (!answer || answer.is === 'unknown') throw missing(`The lab's registry on ${host} does not answer`, 'Start it')

@@ -11,7 +11,7 @@ import { cacheFolder } from '../../../engine/state/folders.ts'
 import { type BuildEnvironment, createBuildFolder, withBuiltImage } from '../../../kube/images/build.ts'
 import { hasCode } from '../../../kube/images/build-failures.ts'
 import { compressLayers } from '../../../kube/images/compress.ts'
-import { buildContext, type ImageBuild } from '../../../kube/images/context.ts'
+import { buildContext } from '../../../kube/images/context.ts'
 import {
   isLabImage,
   type LoadedImage,
@@ -20,7 +20,7 @@ import {
   readLoaded,
   shortenName,
 } from '../../../kube/images/loaded.ts'
-import { stagingTag } from '../../../kube/images/loaded-in-registry.ts'
+import { separateId, stagingTag } from '../../../kube/images/loaded-in-registry.ts'
 import { type LocalImage, openLocalImages, readCreationTime } from '../../../kube/images/local-images.ts'
 import { removeStore } from '../../../kube/images/store.ts'
 import { softwareOf } from '../../../kube/lab-versions.ts'
@@ -35,28 +35,36 @@ import { images as imagesRole, platformOf } from '../../../roles/images/role.ts'
 import { buildEnvironmentOf } from '../../steps/sources/mirror.ts'
 import { partsOfRun } from '../../steps/sources/parts.ts'
 import { adviseOnNotFound, warnIfOlder } from './advice.ts'
+import type { ImageRequest } from './request.ts'
+
+type Pushing = Pick<Run, 'lab' | 'hosts' | 'stateFolder' | 'emit' | 'signal'>
 
 /** `up --source` may have overridden the inventory. */
 export const sourceOfLab = (run: Run): Run['lab']['source'] => partsOfRun(run).stored?.source ?? run.lab.source
 
 export async function pushBuild(
   run: Run,
-  build: ImageBuild,
-  names: readonly string[],
+  { build, names, noCache }: Extract<ImageRequest, { action: 'build' }>,
 ): Promise<readonly LoadedImage[]> {
   refuseLabImages(run, names)
   const view = run.view(sharedTarget)
-  const context = buildContext(build, platformOf(view))
+  const context = { ...buildContext(build, platformOf(view)), noCache }
   const vars = { ...view.varsOf(imagesRole), registry: '' }
   const buildOnHost = sourceOfLab(run) === 'upstream' && !vars.buildLocally ? buildInLab(run) : undefined
   const pushed: LoadedImage[] = []
-  // Further names come from the build cache.
+  // A host builds once for each name. Further names come from its build cache.
   for (const name of names) {
     const pushAs = { name: locateInRegistry(name).repository, tag: stagingTag }
-    if (!(await buildOnHost?.(context, vars, registry.name, pushAs)))
-      await withBuiltImage(context, image => push(run, name, image), createBuildEnvironment(run))
-    pushed.push(await readPushed(run, name))
+    if (!(await buildOnHost?.(context, vars, registry.name, pushAs))) break
+    pushed.push(await finishPush(run, name, pushed))
   }
+  async function pushRest(image: Image): Promise<void> {
+    for (const name of names.slice(pushed.length)) {
+      await push(run, name, image)
+      pushed.push(await finishPush(run, name, pushed))
+    }
+  }
+  if (pushed.length < names.length) await withBuiltImage(context, pushRest, createBuildEnvironment(run))
   return pushed
 }
 
@@ -101,10 +109,10 @@ export async function pushLocal(
     refuseLabImages(run, [...byName.keys()])
     const pushed: LoadedImage[] = []
     for (const [name, image] of byName) {
-      const compress = async () => compressLayers(image, await mkdtemp(join(scratch, 'gzip-')))
+      const compress = async () => compressLayers(image, await mkdtemp(join(scratch, 'gzip-')), run.signal)
       const isRemote = remoteProviders.includes(run.lab.provider)
       await push(run, name, isRemote ? await track(run, `compress ${shortenName(name)}`, compress) : image)
-      const added = await readPushed(run, name)
+      const added = await finishPush(run, name, pushed)
       warnIfOlder(run, added, await readCreationTime(image), loaded)
       pushed.push(added)
     }
@@ -128,7 +136,7 @@ function nameImages(found: readonly LocalImage[], given: readonly string[]): Rea
   )
 }
 
-function refuseLabImages(run: Run, names: readonly string[]): void {
+function refuseLabImages(run: Pick<Run, 'view'>, names: readonly string[]): void {
   const addons = [officialImages, softwareOf(run.view(sharedTarget)).officialImages].flatMap(Object.values)
   const reserved = names.find(name => isLabImage(name, addons))
   if (!reserved) return
@@ -139,8 +147,8 @@ function refuseLabImages(run: Run, names: readonly string[]): void {
   })
 }
 
-async function push(run: Run, name: string, image: Image): Promise<void> {
-  const writer = await run.apiWriter(registry, registry.name)
+async function push(run: Pushing, name: string, image: Image): Promise<void> {
+  const writer = await run.hosts.apiWriter(registry, registry.name)
   const totalBytes = image.blobs.reduce((sum, { bytes }) => sum + bytes, 0)
   let sentBytes = 0
   try {
@@ -163,8 +171,10 @@ async function push(run: Run, name: string, image: Image): Promise<void> {
   }
 }
 
-async function readPushed(run: Run, name: string): Promise<LoadedImage> {
-  const writer = await run.apiWriter(registry, registry.name)
+/** `pushed` are the earlier images of this command. */
+async function finishPush(run: Pushing, name: string, pushed: readonly LoadedImage[]): Promise<LoadedImage> {
+  const writer = await run.hosts.apiWriter(registry, registry.name)
+  await separateId(writer, name, [...readLoaded(run.stateFolder).images, ...pushed])
   const { digest, content } = await writer.manifestOf(locateInRegistry(name).repository, stagingTag)
   const { layers } = JSON.parse(content.toString()) as { readonly layers: readonly Descriptor[] }
   return { name, digest, bytes: layers.reduce((sum, { size }) => sum + size, 0), time: new Date().toISOString() }
@@ -173,7 +183,11 @@ async function readPushed(run: Run, name: string): Promise<LoadedImage> {
 type Count = Readonly<{ done: number; total: number; unit: string }>
 
 /** Emits the progress of `work` once a second. */
-async function track<T>({ emit }: Run, task: string, work: (report: (count: Count) => void) => Promise<T>): Promise<T> {
+async function track<T>(
+  { emit }: Pick<Run, 'emit'>,
+  task: string,
+  work: (report: (count: Count) => void) => Promise<T>,
+): Promise<T> {
   const began = performance.now()
   const send = (fields?: object) =>
     emit({ type: 'progress', task, seconds: (performance.now() - began) / 1000, ...fields })

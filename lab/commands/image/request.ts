@@ -11,14 +11,19 @@ import { parseName, shortenName, stripTag } from '../../../kube/images/loaded.ts
 /** Names are qualified. */
 export type ImageRequest =
   | { readonly action: 'list' }
-  | { readonly action: 'build'; readonly names: readonly string[]; readonly build: ImageBuild }
+  | {
+      readonly action: 'build'
+      readonly names: readonly string[]
+      readonly build: ImageBuild
+      readonly noCache: boolean
+    }
   | { readonly action: 'load'; readonly names: readonly string[]; readonly sources: readonly string[] }
   | { readonly action: 'remove'; readonly names: readonly string[] }
 
-export type CommandLine = Pick<Options, 'args' | 'rest' | 'values' | 'lists'>
+export type CommandLine = Pick<Options, 'args' | 'rest' | 'values' | 'lists' | 'extra'>
 
 const actions = new Map([
-  ['build', { usage: 'build -t NAME FOLDER', flags: ['tag', 'file', 'buildArg', 'target'] }],
+  ['build', { usage: 'build -t NAME FOLDER', flags: ['tag', 'file', 'buildArg', 'target', 'noCache'] }],
   ['load', { usage: 'load IMAGE_OR_ARCHIVE', flags: ['tag'] }],
   ['list', { usage: 'list', flags: [] }],
   ['remove', { usage: 'remove NAME', flags: [] }],
@@ -29,6 +34,7 @@ const aliases = new Map(Object.entries({ ls: 'list', rm: 'remove' }))
 
 export function parseRequest(line: CommandLine): ImageRequest {
   const { args, rest, values, lists = {} } = line
+  const noCache = line.extra.cache === false
   const verb = args.action || 'list'
   const action = aliases.get(verb) ?? verb
   const syntax = actions.get(action)
@@ -39,7 +45,9 @@ export function parseRequest(line: CommandLine): ImageRequest {
     })
   const invalid = (why: string) =>
     usageError({ message: `image ${action} ${why}`, next: `Write: image ${syntax.usage}` })
-  const foreign = Object.keys({ ...values, ...lists }).find(flag => !syntax.flags.includes(flag))
+  const foreign = Object.keys({ ...values, ...lists, ...(noCache && { noCache }) }).find(
+    flag => !syntax.flags.includes(flag),
+  )
   if (foreign) throw invalid(`has no flag --${foreign.replace(/[A-Z]/, '-$&').toLowerCase()}`)
   const names = parseNames(lists.tag ?? [])
   if (action === 'list') {
@@ -49,7 +57,7 @@ export function parseRequest(line: CommandLine): ImageRequest {
   if (action === 'build') {
     if (!names[0]) throw invalid('needs a name for the image')
     if (!rest[0] || rest.length > 1) throw invalid('needs one folder, such as . for the current one')
-    return { action, names, build: parseBuild(names[0], resolve(rest[0]), line) }
+    return { action, names, build: parseBuild(names[0], resolve(rest[0]), line), noCache }
   }
   if (rest.length === 0) throw invalid('needs an image')
   return action === 'load' ? { action, names, sources: rest } : { action: 'remove', names: parseNames(rest) }
