@@ -162,3 +162,9 @@ it.each([
 it('distinguishes an undefined alias from one that expands to too much', () => {
   expect(problemsOf('lab: &a demo\nprovider: *b\n')).toEqual([expect.stringMatching(/Unresolved alias .*: b$/)])
 })
+
+it.each(['&a { x: *a }', '&a [[ 1, *a ]]'])('names the place of an alias within its own anchor: %s', value => {
+  expect(problemsOf(`lab: demo\nvars: { demo: { data: ${value} } }\n`)).toEqual([
+    expect.stringMatching(/^2:3\d .*the alias \*a is inside its own anchor/),
+  ])
+})

@@ -219,6 +219,16 @@ export class InventoryDocument {
         if (isScalar(key) && typeof key.value === 'string' && key.value !== '__proto__') return
         this.#reportNode(key as Node | null, 'a key must be a name', 'quote it if it is meant to be text')
       },
+      Alias: (_, node, parents) => {
+        const source = node.resolve(this.#document)
+        const isMerged = parents.slice(-2).some(parent => isPair(parent) && isMergeKey(parent.key))
+        if (source && parents.includes(source) && !isMerged)
+          this.#reportNode(
+            node,
+            `the alias *${node.source} is inside its own anchor`,
+            'remove it: a value cannot contain itself',
+          )
+      },
       Scalar: (_, node) => {
         const { value } = node
         if (typeof value === 'number' && !Number.isFinite(value)) this.#reportNode(node, 'not a finite number')
