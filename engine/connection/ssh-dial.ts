@@ -10,6 +10,7 @@ import { firstLine, LockedOutError, openWithTimeout, unreachable } from './failu
 import { HostKeyCheck } from './host-key.ts'
 import { SshLink } from './ssh-channel.ts'
 import { findUnsupportedKeys, KeyLocked, KeyRing } from './ssh-keys.ts'
+import { startupFailure } from './ssh-startup.ts'
 
 export interface DialOptions {
   /** Shared by the hosts of a run. */
@@ -50,6 +51,8 @@ const algorithms = {
  * A passphrase is asked for between two attempts, because sshd limits the time of a login.
  */
 export async function dial(host: string, endpoint: SshEndpoint, options: DialOptions, via?: SshLink): Promise<SshLink> {
+  const failure = await startupFailure
+  if (failure) throw new AbortError(failure)
   const keys = options.keys ?? new KeyRing()
   const { ready, lockedFiles, notes } = await keys.authMethodsFor(endpoint)
   const logInWith = (methods: readonly AnyAuthMethod[]) =>

@@ -6,6 +6,8 @@ import ssh2 from 'ssh2'
 import { runProgram } from '../process/run.ts'
 import type { Secret } from '../shell/secret.ts'
 import type { SshEndpoint } from './connection.ts'
+// Handles the promise that ssh2 may reject once it is loaded.
+import './ssh-startup.ts'
 
 /** Asks the user for the passphrase of a key file. Rejects or returns undefined if it cannot ask. */
 export type AskPassphrase = (file: string) => Promise<Secret | undefined>
