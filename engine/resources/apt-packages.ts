@@ -2,7 +2,8 @@ import { AndamioError } from '../errors.ts'
 import type { Change, Failure } from '../report/events.ts'
 import type { HostWriter } from '../resource/host.ts'
 import { type Eventual, Late } from '../resource/late.ts'
-import type { Absent, Present, Ref, Resource } from '../resource/resource.ts'
+import type { HostProbe } from '../resource/probe.ts'
+import { type Absent, absent, type Declarer, type Present, type Ref, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { type AptResult, aptGet, aptMark, fetchLists, purge, repairDpkg, throwIfAptFailed } from './apt-get.ts'
 import { replaceListsWith } from './apt-repository.ts'
@@ -52,9 +53,9 @@ export interface AptPackagesOptions {
 }
 
 /**
- * Packages that are installed together, without recommended ones. Never changes held packages, and never removes
- * others. A package that was installed as a dependency is marked as manually installed, so that autoremove leaves it.
- * `aptUpgrade` keeps packages at their latest versions.
+ * Packages that are installed together, without recommended ones. Never removes others. A held package changes only to
+ * a declared version, and only if the same role has its `aptHold`. A package that was installed as a dependency is
+ * marked as manually installed, so that autoremove leaves it. `aptUpgrade` keeps packages at their latest versions.
  */
 export function aptPackages(
   packages: readonly (string | AptPackage)[],
@@ -78,11 +79,13 @@ export function aptPackages(
   // Only users' roles (with a `site`) check apt's auto marks, so labs of earlier releases need no change.
   const automatic = (current: Present<PackagesState> | Absent) =>
     names.filter(name => resource.site && current.is === 'present' && current.state[name]?.automatic)
+  const probe = replacing.length > 0 ? replacingProbe(names, replacing) : installProbe(names, unversioned)
   const resource: Resource<PackagesState> = {
     kind: 'apt-packages',
     id: id ?? names.join(' '),
     alters: [...starts.map(unitRef), ...alters],
-    probe: replacing.length > 0 ? replacingProbe(names, replacing) : installProbe(names, unversioned),
+    probe,
+    probeFor: declarer => withOwnHolds(probe, wanted, declarer),
     ...(flags.length > 0 && { wish: { flags } }),
     diff: current => [
       ...wanted.flatMap(one => packageChange(one, current.is === 'present' ? current.state[one.name] : undefined)),
@@ -94,11 +97,45 @@ export function aptPackages(
           wanted.map(one => findBlocker(one, current.state[one.name], downgrade)).find(Boolean))
         : undefined,
     apply: async (on, current) => {
-      await install(on, wanted, current, flags)
+      // Not --allow-change-held-packages, which would let apt change every held dependency too.
+      const released = names.filter(name => current.is === 'present' && current.state[name]?.heldByRole)
+      if (released.length > 0) await aptMark(on, 'unhold', released)
+      try {
+        await install(on, wanted, current, flags)
+      } finally {
+        if (released.length > 0) await aptMark(on, 'hold', released)
+      }
       if (automatic(current).length > 0) await aptMark(on, 'manual', automatic(current))
     },
   }
   return resource
+}
+
+/** Marks the held packages that need another version, if the declaring role has their hold, also in an `around`. */
+function withOwnHolds(
+  probe: HostProbe<PackagesState>,
+  wanted: readonly AptPackage[],
+  { role, listAll }: Declarer,
+): HostProbe<PackagesState> {
+  const isHeldByRole = (name: string): boolean =>
+    listAll()
+      .filter(one => one.role === role)
+      .flatMap(({ resource }) => [resource, ...(resource.around ?? []).flatMap(({ afterwards }) => afterwards)])
+      .filter(({ kind }) => kind === 'apt-hold')
+      .some(({ diff }) => diff(absent, { change: () => false }).some(({ attribute }) => attribute === name))
+  return {
+    ...probe,
+    parse: output => {
+      const answer = probe.parse(output)
+      if (answer.is !== 'present') return answer
+      const marked = wanted.flatMap(one => {
+        const found = answer.state[one.name]
+        const isOwn = found?.held && !isAcceptable(found.version, one) && isHeldByRole(one.name)
+        return isOwn ? [[one.name, { ...found, heldByRole: true }] as const] : []
+      })
+      return { ...answer, state: { ...answer.state, ...Object.fromEntries(marked) } }
+    },
+  }
 }
 
 const checkVersion = (version: string): string => checkName('package version', version, /^[A-Za-z0-9.+:~-]+\*?$/)
@@ -137,11 +174,11 @@ function findBlocker(desired: AptPackage, found: PackageState | undefined, downg
       next: `andamio downgrades only with the option downgrade of aptPackages. To get ${wanted}, remove the newer one by hand: apt-get remove ${name}.`,
     }
   }
-  if (!found.held) return undefined
+  if (!found.held || found.heldByRole) return undefined
   return {
     code: 'package-held',
     message: `${name} is held at version ${found.version}, but ${wanted} is needed`,
-    next: `andamio does not change held packages. To get ${wanted}, release it by hand: apt-mark unhold ${name}.`,
+    next: `andamio changes a held package only if your own role has its aptHold. To get ${wanted}, release it by hand: apt-mark unhold ${name}.`,
   }
 }
 

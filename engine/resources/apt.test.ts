@@ -7,6 +7,7 @@ import { aptRepository, aptRepositoryAbsent } from './apt-repository.ts'
 import { whileLocked } from './testing/apt-lock.ts'
 import { assertResourceContract, probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
+import { asRole, failureOf, refusalOf, runAsPredicted } from './testing/run-list.ts'
 
 // A real repository in the private root: three packages, signed by a new key. Other repositories and this machine's
 // packages are hidden, because dpkg would read them each time, and a dpkg of this machine may be running.
@@ -127,6 +128,18 @@ test('an older version on hold is refused beforehand; without the hold, it is up
   expect(newer.refuse?.(free, { change: () => false })).toBeUndefined()
   await newer.apply(root().writer, free)
   expect(newer.diff(await probeState(root(), newer), { change: () => false })).toEqual([])
+})
+
+test('a role upgrades a package that it holds itself, and the hold outlasts a failure', async () => {
+  await root().sh('apt-get -qq install --allow-downgrades -y andamio-base=1.0; apt-mark hold andamio-base')
+  onTestFinished(async () => void (await root().sh('apt-mark unhold andamio-base')))
+  const wish = (version: string) => aptPackages([{ name: 'andamio-base', version }])
+  expect(await refusalOf(root(), ...asRole(wish('2.*'), aptHold(['runc'])))).toBe('package-held')
+  expect((await failureOf(root(), asRole(wish('9.*'), aptHold(['andamio-base']))))?.code).toBe('apt-failed')
+  expect(await root().sh('apt-mark showhold')).toBe('andamio-base')
+  expect(await runAsPredicted(root(), ...asRole(wish('2.*'), aptHold(['andamio-base'])))).toMatchObject([
+    { attribute: 'andamio-base', before: '1.0', after: '2' },
+  ])
 })
 
 test('a removal removes only the named packages', async () => {

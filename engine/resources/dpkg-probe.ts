@@ -14,6 +14,8 @@ export type PackageState = {
   readonly status: string
   /** It was installed as a dependency, so autoremove may remove it. */
   readonly automatic?: true
+  /** The role that wants another version also declares its hold. */
+  readonly heldByRole?: true
 }
 /** By name; without packages that are not installed or have only configuration left. */
 export type PackagesState = { readonly [name: string]: PackageState }

@@ -91,5 +91,6 @@ export async function refusalOf(host: ContractHost, ...list: readonly AnyResourc
 /** Makes the resources those of one user's role, as a play does: each knows what the others declare. */
 export function asRole(...list: readonly AnyResource[]): readonly AnyResource[] {
   const declarer = { role: 'demo', listAll: () => list.map(resource => ({ role: 'demo', resource })) }
-  return list.map(resource => ({ ...resource, site: {}, probe: resource.probeFor?.(declarer) ?? resource.probe }))
+  for (const resource of list) Object.assign(resource, { site: {} })
+  return list.map(resource => ({ ...resource, probe: resource.probeFor?.(declarer) ?? resource.probe }))
 }
