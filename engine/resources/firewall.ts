@@ -24,6 +24,8 @@ export type FirewallState = {
   readonly atBoot: boolean
   /** The SSH connection of this run. */
   readonly connection: Inbound | null
+  /** Another firewall that filters incoming traffic: `ufw`, `firewalld`, or an nftables table. Absent if there is none. */
+  readonly other?: string
 }
 
 type Firewall = Resource<FirewallState> & { readonly rules: Rules }
@@ -58,7 +60,7 @@ WantedBy=sysinit.target
  * all of a host's `roles:`, or of a playbook's play, are joined, and refused if they would lock out this SSH connection.
  * They are an nftables table of their own, so the host needs the package nftables; other tables stay, and forwarded
  * traffic, such as to the published ports of containers, is not filtered. On a node, allow the other nodes and the pod
- * network.
+ * network. A port must pass every firewall, so an active ufw or firewalld gets a warning.
  */
 export function firewall({ allow, deny = [] }: FirewallOptions): Resource<FirewallState> {
   const rules = { allow, deny }
@@ -85,7 +87,10 @@ export function firewall({ allow, deny = [] }: FirewallOptions): Resource<Firewa
       if (connection && renderRules(rules) && !allowsConnection(rules, connection)) return lockout(connection)
       return partBlocker(file)(current, will) ?? findMissingPrerequisite('The firewall', current.lacks, will)
     },
-    warnings: partWarnings(file),
+    warnings: current => {
+      const other = current.is === 'present' && allow.length > 0 && current.state.other
+      return [...partWarnings(file)(current), ...(other ? [warnOfOtherFirewall(other)] : [])]
+    },
     texts: current => [partText('rules', file, current.is === 'present' ? current.state.file : null)],
     apply: async on => {
       await replaceFile(on, file, { validate: 'nft --check -f "$file"' })
@@ -115,6 +120,27 @@ rm -f ${[unitLink, unitPath, rulesPath]}; systemctl daemon-reload`
   }
 }
 
+const offCommands: Readonly<Record<string, string>> = {
+  ufw: 'ufw disable',
+  firewalld: 'systemctl disable --now firewalld',
+}
+
+const warnOfOtherFirewall = (other: string): string =>
+  `${other} also filters incoming traffic, and may block ports that these rules allow. Allow them there too` +
+  (offCommands[other] ? `, or run \`${offCommands[other]}\` on the host.` : '.')
+
+/** ufw may use the kernel's older iptables, and firewalld rejects by a rule, so nftables' policies show neither. */
+const otherFirewallsScript = sh`if [ -x /usr/sbin/ufw ] && grep -qsiE '^ENABLED="?yes' /etc/ufw/ufw.conf; then echo ufw
+elif [ -L /run/systemd/units/invocation:firewalld.service ]; then echo firewalld
+else nft list chains 2>/dev/null; fi`
+
+function readOtherFirewall(output: string): string | undefined {
+  if (Object.hasOwn(offCommands, output)) return output
+  const dropping = output.split(/^table /m).filter(text => /hook input .*policy drop/.test(text))
+  const name = dropping.map(text => text.slice(0, text.indexOf(' {'))).find(found => found !== table)
+  return name && `The nftables table ${name}`
+}
+
 const lockout = ({ from, port }: Inbound): Failure => ({
   code: 'firewall-lockout',
   message: 'The firewall would lock out this SSH connection',
@@ -139,17 +165,21 @@ const firewallProbe: HostProbe<FirewallState> = {
 ${raw(pathScript([rulesPath, unitPath, unitLink]))}
 ${raw(heading('live'))}; nft list table ${raw(table)} 2>/dev/null
 ${raw(heading('stored'))}; unshare --net sh -c ${`nft -f ${rulesPath} && nft list table ${table}`} 2>/dev/null
+${raw(heading('others'))}
+${raw(otherFirewallsScript)}
 ${raw(heading('connection'))}
 ${raw(connectionScript)}`,
   parse: output => {
     const read = (path: string) => readPath(section(output, 'files'), path)
     const live = section(output, 'live')
     const [, from, port, device = ''] = /^(\S+) (\d+)(?:.* dev (\S+))?/.exec(section(output, 'connection')) ?? []
+    const other = readOtherFirewall(section(output, 'others'))
     return present({
       file: read(rulesPath),
       live: live === '' ? null : live === section(output, 'stored') ? 'as stored' : 'different',
       atBoot: read(unitPath)?.sha256 === sha256(unitText) && read(unitLink) !== null,
       connection: from === undefined ? null : { from, port: Number(port), interface: device },
+      ...(other && { other }),
     })
   },
 }

@@ -1,6 +1,7 @@
 /** Lines of files that a resource does not own, but that declare the same thing: /etc/fstab, /etc/exports, apt's sources. */
 import { type AnyResource, absent, type Declarer, type Ref, type WillChange } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
+import { unescapeMount } from './path-state.ts'
 import { isWithin } from './prerequisites.ts'
 
 export type LinePlace = { readonly file: string; readonly line: number }
@@ -13,11 +14,12 @@ export const formatPlace = ({ file, line }: LinePlace): string => `${file}:${lin
 
 /**
  * Prints `FILE<tab>NUMBER<tab>TEXT` for each line that is not a comment, with one process, or none if no file has
- * content. `patterns` is trusted shell text. The user and password of a URL stay on the host.
+ * content. `patterns` is trusted shell text, and `text` an expression of awk. The user and password of a URL stay on
+ * the host.
  */
-export const numberedLinesScript = (patterns: string): string => sh`set --
+export const numberedLinesScript = (patterns: string, text = '$0'): string => sh`set --
 for file in ${raw(patterns)}; do if [ -f "$file" ] && [ -s "$file" ]; then set -- "$@" "$file"; fi; done
-[ $# = 0 ] || awk '!/^[ \t]*#/ { gsub("//[^/ ]*@", "//"); print FILENAME "\t" FNR "\t" $0 }' "$@" || exit`
+[ $# = 0 ] || awk '!/^[ \t]*#/ { gsub("//[^/ ]*@", "//"); print FILENAME "\t" FNR "\t" ${raw(text)} }' "$@" || exit`
 
 export function readNumberedLines(output: string): readonly NumberedLine[] {
   return output.split('\n').flatMap(printed => {
@@ -43,3 +45,9 @@ export function isDeclaredAbsent({ kind, id }: Ref, declarer: Declarer | undefin
     other.kind === kind && other.id === id && other.diff(absent, { change: () => false }).length === 0
   return declarer?.listAll().some(({ resource }) => removes(resource)) ?? false
 }
+
+/** Decodes the octal escapes of fstab(5) and exports(5), and drops a final slash. */
+export const decodePath = (word: string): string => unescapeMount(word).replace(/(?<=.)\/+$/, '')
+
+export const adviseOnLine = ({ file }: LinePlace): string =>
+  `On the host, remove that line from ${file}, then run again. In a role, declare editFile({ path: '${file}', edits: [{ remove: /.../ }] }) first.`

@@ -1,7 +1,25 @@
-import { present, type Resource } from '../resource/resource.ts'
+import type { Failure } from '../report/events.ts'
+import { present, type Resource, type WillChange } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { compare } from './content.ts'
-import { bootFileAbsent, partBlocker, partChanges, partText, partWarnings, rootFile, withFile } from './file-part.ts'
+import {
+  bootFileAbsent,
+  partBlocker,
+  partChanges,
+  partText,
+  partWarnings,
+  rootFile,
+  stateOf,
+  withFile,
+} from './file-part.ts'
+import {
+  adviseOnLine,
+  formatPlace,
+  type LinePlace,
+  mayBeEdited,
+  numberedLinesScript,
+  readNumberedLines,
+} from './foreign-lines.ts'
 import { checkName } from './names.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
 import { findMissingPrerequisite } from './prerequisites.ts'
@@ -10,7 +28,12 @@ export type ModulesState = {
   /** The given modules that are loaded or built into the kernel. */
   readonly loaded: readonly string[]
   readonly file: PathState | null
+  /** Lines of modprobe.d(5) that keep a module from loading at boot. Absent if there are none. */
+  readonly blocked?: readonly BlockingLine[]
 }
+
+/** `always`: the line also stops `modprobe`, which ignores a blacklist. */
+type BlockingLine = LinePlace & { readonly module: string; readonly always: boolean }
 
 const checkModule = (name: string): string => checkName('kernel module', name, /^[A-Za-z0-9_-]+$/)
 /** The kernel spells module names with `_`; `modprobe` and files on disk use both `_` and `-`. */
@@ -18,7 +41,32 @@ const kernelName = (module: string): string => module.replaceAll('-', '_')
 const confFile = (name: string): string =>
   `/etc/modules-load.d/${checkName('name of a set of modules', name, /^[a-z0-9][a-z0-9_-]*$/)}.conf`
 
-/** Modules that are loaded now, and at boot through /etc/modules-load.d/NAME.conf. Built-in modules count as loaded. */
+/** Hardening guides write `blacklist NAME`, and `install NAME /bin/false`. */
+function readBlockingLines(output: string, modules: readonly string[]): readonly BlockingLine[] {
+  return readNumberedLines(output).flatMap(({ text, ...place }) => {
+    const [, listed, replaced] = /^\s*(?:blacklist\s+(\S+)|install\s+(\S+)\s+\S*\b(?:true|false)$)/.exec(text) ?? []
+    const module = modules.find(one => kernelName(one) === kernelName(listed ?? replaced ?? ''))
+    return module === undefined ? [] : [{ ...place, module, always: replaced !== undefined }]
+  })
+}
+
+function findDisabledModule(state: ModulesState | null, will: WillChange): Failure | undefined {
+  const line = state?.blocked?.find(
+    ({ module, always, file }) => always && !state.loaded.includes(module) && !mayBeEdited(file, will),
+  )
+  return (
+    line && {
+      code: 'declared-elsewhere',
+      message: `${formatPlace(line)} disables the kernel module ${line.module}`,
+      next: adviseOnLine(line),
+    }
+  )
+}
+
+/**
+ * Modules that are loaded now, and at boot through /etc/modules-load.d/NAME.conf. Built-in modules count as loaded. A
+ * module that /etc/modprobe.d blacklists gets a warning.
+ */
 export function kernelModules(modules: readonly string[], { name }: { readonly name: string }): Resource<ModulesState> {
   const file = rootFile(confFile(name), `${modules.map(checkModule).join('\n')}\n`)
   const desired = Object.fromEntries(modules.map(module => [module, 'loaded']))
@@ -37,7 +85,12 @@ export function kernelModules(modules: readonly string[], { name }: { readonly n
         const lacks = modules
           .filter(module => !loaded.includes(module) && missing.includes(kernelName(module)))
           .map(id => ({ kind: 'kernel-module', id }))
-        const state = { loaded, file: readPath(section(output, 'files'), file.path) }
+        const blocked = readBlockingLines(section(output, 'modprobe'), modules)
+        const state = {
+          loaded,
+          file: readPath(section(output, 'files'), file.path),
+          ...(blocked.length > 0 && { blocked }),
+        }
         return { ...present(state), ...(lacks.length > 0 && { lacks }) }
       },
     },
@@ -49,8 +102,16 @@ export function kernelModules(modules: readonly string[], { name }: { readonly n
       ]
     },
     refuse: (current, will) =>
-      partBlocker(file)(current, will) ?? findMissingPrerequisite(`kernel-modules ${name}`, current.lacks, will),
-    warnings: partWarnings(file),
+      partBlocker(file)(current, will) ??
+      findDisabledModule(stateOf(current), will) ??
+      findMissingPrerequisite(`kernel-modules ${name}`, current.lacks, will),
+    warnings: current => [
+      ...partWarnings(file)(current),
+      ...(stateOf(current)?.blocked ?? []).map(
+        line =>
+          `${formatPlace(line)} may keep the kernel module ${line.module} from loading at boot. Remove that line.`,
+      ),
+    ],
     texts: current => [partText('at boot', file, current.is === 'present' ? current.state.file : null)],
     apply: async (on, current) => {
       const found = current.is === 'present' ? current.state.file : null
@@ -109,6 +170,8 @@ if [ -n "$pattern" ] && [ -e "$file" ]; then
   for module in ${names.map(kernelName)}; do case $there in (*"/$module.ko"*) ;; (*) echo "$module" ;; esac; done
 fi`
       : '',
+    heading('modprobe'),
+    names.length > 0 ? numberedLinesScript('/etc/modprobe.d/*.conf') : '',
     heading('files'),
     pathScript(keys.filter(key => key.startsWith('/'))),
   ].join('\n')

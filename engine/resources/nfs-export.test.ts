@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest'
-import { Late } from '../resource/late.ts'
+import { known, Late } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
-import { absent, present } from '../resource/resource.ts'
+import { type AnyResource, absent, present } from '../resource/resource.ts'
 import { sha256 } from './content.ts'
-import { type ExportState, nfsExport, type OtherClients } from './nfs-export.ts'
+import { type ExportState, type NfsExportOptions, nfsExport, type OtherClients } from './nfs-export.ts'
 
 const nothing = { change: () => false }
 const share = (to: readonly string[] | Late<readonly string[]>) =>
@@ -11,7 +11,7 @@ const share = (to: readonly string[] | Late<readonly string[]>) =>
 // Tables as written by exportfs of nfs-utils 2.6.2.
 const options =
   'rw,sync,wdelay,hide,nocrossmnt,secure,root_squash,all_squash,no_subtree_check,anonuid=10001,anongid=65534'
-const etab = `%% etab\n/srv/share\t10.0.0.5(${options})\n/srv/other\t10.0.0.9(ro)\n/srv/share\t10.1.0.0/24(${options})\n%% files\n- /etc/exports.d/srv-share.exports\nstat: cannot statx '/etc/exports.d/srv-share.exports': No such file or directory`
+const etab = `%% etab\n/srv/share\t10.0.0.5(${options})\n/srv/other\t10.0.0.9(ro)\n/srv/share\t10.1.0.0/24(${options})\n%% lines\n%% files\n- /etc/exports.d/srv-share.exports\nstat: cannot statx '/etc/exports.d/srv-share.exports': No such file or directory`
 const served = (clients: readonly string[], text: string) =>
   present<ExportState>({
     exported: Object.fromEntries(clients.map(client => [client, options.split(',')])),
@@ -82,9 +82,29 @@ test('check mode predicts that they lose it later', () => {
   expect(last.diff(served(['10.0.0.5'], line('10.0.0.5')), nothing)).toEqual([])
 })
 
-test.each(['10.0.0.5 ', '*', '', '10.0.0.5(rw)', 'a b'])(
+test.each(['10.0.0.5 ', '* ', '', '10.0.0.5(rw)', 'a b'])(
   'client %j could export to everyone, and is refused',
   client => {
     expect(() => share([client])).toThrow(TypeError)
   },
 )
+
+const textOf = (resource: AnyResource | undefined) => known(resource?.texts?.(absent)[0]?.after)
+
+test('wildcards, netgroups and any path are written as in exports(5)', () => {
+  expect(textOf(nfsExport({ path: '/srv/mi música#1', to: ['*', '*.lan', '@trusted'], options: ['ro'] }))).toBe(
+    '/srv/mi\\040música\\0431 *(ro) *.lan(ro) @trusted(ro)\n',
+  )
+})
+
+test('declarations of one path are joined, unless they give one client different options', () => {
+  const grant = (option: string, to: NfsExportOptions['to']) => nfsExport({ path: '/srv', to, options: [option] })
+  const late = new Late('addresses', () => ['c'])
+  const joined = grant('rw', ['a'])
+    .join?.(grant('ro', ['b']))
+    ?.join?.(grant('sync', late))
+  expect(textOf(joined)).toBe('/srv a(rw) b(ro) c(sync)\n')
+  expect(grant('rw', ['a']).join?.(grant('ro', ['b', 'a']))).toBeUndefined()
+  // Equal declarations are merged as they are, so that a late value keeps its name in plans.
+  expect(grant('rw', late).join?.(grant('rw', late))).toBeUndefined()
+})

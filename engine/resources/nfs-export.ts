@@ -1,10 +1,19 @@
-import type { Failure } from '../report/events.ts'
+import type { Change, Failure } from '../report/events.ts'
 import type { Health } from '../resource/health.ts'
 import { type Eventual, known, Late } from '../resource/late.ts'
-import { type Absent, type Present, present, type Resource } from '../resource/resource.ts'
+import { type Absent, type Present, present, type Resource, type WillChange } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { compare, removal, sha256 } from './content.ts'
 import { partBlocker, partChanges, partText, partWarnings, removalBlocker, rootFile, withFile } from './file-part.ts'
+import {
+  adviseOnLine,
+  decodePath,
+  formatPlace,
+  type LinePlace,
+  mayBeEdited,
+  numberedLinesScript,
+  readNumberedLines,
+} from './foreign-lines.ts'
 import { checkName, checkPath } from './names.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
 
@@ -19,7 +28,7 @@ export type OtherClients =
 
 export interface NfsExportOptions {
   readonly path: string
-  /** Addresses or networks; no other client may mount it. */
+  /** Addresses, networks, names, `*.lan`, `@netgroup`, or `*` for everyone; no other client may mount it. */
   readonly to: Eventual<readonly string[]>
   /** As in exports(5): `rw`, `sync`, `all_squash` ... */
   readonly options: readonly string[]
@@ -33,13 +42,17 @@ export type ExportState = {
   readonly file: PathState | null
   /** Another directory that the file exports: /srv/a-b and /srv/a/b get the same file name. */
   readonly otherPath?: string
+  /** Lines of other files that export the same directory. Absent if there are none. */
+  readonly elsewhere?: readonly LinePlace[]
 }
 
 type Found = Present<ExportState> | Absent
 const exportStateOf = (current: Found): ExportState =>
   current.is === 'present' ? current.state : { exported: {}, file: null }
 
-const checkExport = (path: string) => checkName('export path', checkPath(path), /^[A-Za-z0-9_.:/@+-]+$/)
+/** As in exports(5), which also takes other characters literally. */
+const encodePath = (path: string): string =>
+  path.replace(/[ "#\\]/g, char => `\\${char.charCodeAt(0).toString(8).padStart(3, '0')}`)
 const exportsFile = (path: string): string => `/etc/exports.d/${path.slice(1).replaceAll('/', '-')}.exports`
 
 function findNameClash(path: string, { otherPath }: ExportState): Failure | undefined {
@@ -51,16 +64,72 @@ function findNameClash(path: string, { otherPath }: ExportState): Failure | unde
   }
 }
 
+/** exportfs joins the clients of all files, and fails if two of them name the same client. */
+function findOtherExport(path: string, { elsewhere }: ExportState, will: WillChange): Failure | undefined {
+  const line = elsewhere?.find(({ file }) => !mayBeEdited(file, will))
+  return (
+    line && {
+      code: 'declared-elsewhere',
+      message: `${formatPlace(line)} exports ${path} too`,
+      cause: 'the clients of that line would keep their access',
+      next: adviseOnLine(line),
+    }
+  )
+}
+
+/** For a line that has no effect yet, or whose effect is the declared one. */
+const warnOfOtherExports = (path: string, current: Found, changes: readonly Change[]): readonly string[] =>
+  (changes.length === 0 ? (exportStateOf(current).elsewhere ?? []) : []).map(
+    line => `${formatPlace(line)} exports ${path} too, at the latest after a reboot. Remove that line.`,
+  )
+
+/** The clients of one or more declarations, and the options of each. */
+interface Grants {
+  readonly to: NfsExportOptions['to']
+  optionsOf(client: string): readonly string[]
+}
+
+type NfsExport = Resource<ExportState> & { readonly grants?: Grants }
+
 /**
  * A directory served over NFS, with its own file in /etc/exports.d and `exportfs -ra`, which does not disturb clients
- * that stay. A client that is removed from the list is refused at once, even if it has the directory mounted.
+ * that stay. A client that is removed from the list is refused at once, even if it has the directory mounted. To give
+ * clients different options, declare the path once for each list, in the same play. It is refused if /etc/exports or
+ * another file exports the same path.
  */
 export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOptions): Resource<ExportState> {
-  checkExport(path)
+  checkPath(path)
   for (const option of options) checkName('export option', option, /^[a-z0-9_]+(=[A-Za-z0-9_:./@-]+)?$/)
+  return exportTo(path, { to, optionsOf: () => options }, others)
+}
+
+/** Undefined if both are the same, or if they give one client different options. */
+function joinGrants(one: Grants, other: Grants): Grants | undefined {
+  const labelOf = ({ to, optionsOf }: Grants): string =>
+    JSON.stringify([to instanceof Late ? to.what : to, optionsOf('')])
+  const isTorn = (client: string): boolean =>
+    known(one.to)?.includes(client) === true && one.optionsOf(client).join() !== other.optionsOf(client).join()
+  if (labelOf(one) === labelOf(other) || known(other.to)?.some(isTorn)) return undefined
+  const merge = ([first = [], second = []]: readonly (readonly string[])[]): readonly string[] => {
+    const torn = second.find(isTorn)
+    if (torn !== undefined) throw new TypeError(`the NFS client ${torn} is declared twice, with different options`)
+    return [...new Set([...first, ...second])]
+  }
+  const lists = [one.to, other.to].map(to => (to instanceof Late ? to : new Late('', () => to)))
+  const what = lists.flatMap(list => list.what || []).join(' and ')
+  const to = Late.all(what, lists).map(merge)
+  return {
+    to: what === '' ? to.now() : to,
+    optionsOf: client => (known(one.to)?.includes(client) ? one : other).optionsOf(client),
+  }
+}
+
+function exportTo(path: string, grants: Grants, others: Eventual<OtherClients>): NfsExport {
+  const { to, optionsOf } = grants
   // A space before the parenthesis would export to everyone, so clients are checked for such characters.
-  const line = (clients: readonly string[]): string =>
-    `${[path, ...clients.map(client => `${checkName('NFS client', client, /^[A-Za-z0-9.:/_-]+$/)}(${options.join(',')})`)].join(' ')}\n`
+  const entry = (client: string): string =>
+    `${checkName('NFS client', client, /^@?[A-Za-z0-9.:/_*?-]+$/)}(${optionsOf(client).join(',')})`
+  const line = (clients: readonly string[]): string => `${[encodePath(path), ...clients.map(entry)].join(' ')}\n`
   const text = (clients: readonly string[]): string => (clients.length > 0 ? line(clients) : '# no clients\n')
   const fileFor = (clients: Eventual<readonly string[]>) =>
     rootFile(exportsFile(path), clients instanceof Late ? clients.map(text) : text(clients))
@@ -80,6 +149,13 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
     id: path,
     probe: exportProbe(path, file.path),
     health: exportHealth(path, to),
+    ...(others === 'removed' && {
+      grants,
+      join: (later: NfsExport) => {
+        const joined = later.grants && joinGrants(grants, later.grants)
+        return joined && exportTo(path, joined, others)
+      },
+    }),
     diff: current => {
       const { exported, file } = exportStateOf(current)
       const clients = known(desiredClients(current))
@@ -99,13 +175,21 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
       const changes = compare({ clients: desired }, { clients: sorted(Object.keys(exported)) })
       // Changed options are reported for existing clients only.
       const served = (clients ?? []).filter(client => exported[client])
-      const outdated = served.find(client => !options.every(option => exported[client]?.includes(option)))
+      const outdated = served.find(client => !optionsOf(client).every(option => exported[client]?.includes(option)))
       const optionChanges =
-        outdated === undefined ? [] : [{ attribute: 'options', before: exported[outdated] ?? null, after: options }]
+        outdated === undefined
+          ? []
+          : [{ attribute: 'options', before: exported[outdated] ?? null, after: optionsOf(outdated) }]
       return [...changes, ...optionChanges, ...partChanges('file', fileFor(desiredClients(current)), file)]
     },
-    refuse: (current, will) => findNameClash(path, exportStateOf(current)) ?? partBlocker(file)(current, will),
-    warnings: current => partWarnings(fileFor(desiredClients(current)))(current),
+    refuse: (current, will) =>
+      findNameClash(path, exportStateOf(current)) ??
+      findOtherExport(path, exportStateOf(current), will) ??
+      partBlocker(file)(current, will),
+    warnings: (current, changes) => [
+      ...partWarnings(fileFor(desiredClients(current)))(current),
+      ...warnOfOtherExports(path, current, changes),
+    ],
     texts: current => [partText('file', fileFor(desiredClients(current)), exportStateOf(current).file)],
     apply: async (on, current) => {
       await on.run('(umask 022; mkdir -p /etc/exports.d)', { what: 'make /etc/exports.d' })
@@ -117,23 +201,32 @@ export function nfsExport({ path, to, options, others = 'removed' }: NfsExportOp
   }
 }
 
-/** Stops exporting; the directory stays. */
+/** Stops exporting; the directory stays. It is refused if /etc/exports or another file exports it. */
 export function nfsExportAbsent(path: string): Resource<ExportState> {
-  const file = exportsFile(checkExport(path))
-  return {
+  const file = exportsFile(checkPath(path))
+  const resource: Resource<ExportState> = {
     kind: 'nfs-export',
     id: path,
     probe: exportProbe(path, file),
     diff: current => {
-      const { file, exported, otherPath } = exportStateOf(current)
-      return otherPath === undefined && (file || Object.keys(exported).length > 0) ? removal() : []
+      const { file, otherPath } = exportStateOf(current)
+      return otherPath === undefined && (file || mustEnd(current)) ? removal() : []
     },
-    refuse: removalBlocker(file),
+    refuse: (current, will) =>
+      (mustEnd(current) ? findOtherExport(path, exportStateOf(current), will) : undefined) ??
+      removalBlocker(file)(current, will),
+    warnings: (current, changes) => (resource.site ? warnOfOtherExports(path, current, changes) : []),
     apply: async on => {
       const script = sh`rm -f -- ${file}; if command -v exportfs >/dev/null; then exportfs -ra; fi`
       await on.run(script, { what: `stop exporting ${path}` })
     },
   }
+  /** The lab's own roles remove only what they have exported. */
+  function mustEnd(current: Found): boolean {
+    const { exported, elsewhere } = exportStateOf(current)
+    return Object.keys(exported).length > 0 && (resource.site !== undefined || !elsewhere)
+  }
+  return resource
 }
 
 const sorted = (names: readonly string[]): readonly string[] => [...names].sort()
@@ -147,21 +240,30 @@ const exportProbe = (path: string, file: string) => ({
     [
       heading('etab'),
       'if [ -e /var/lib/nfs/etab ]; then cat /var/lib/nfs/etab || exit; fi',
-      sh`for file in ${paths}; do if [ -f "$file" ] && read -r path _ <"$file"; then echo "$file $path"; fi; done`,
+      heading('lines'),
+      numberedLinesScript('/etc/exports /etc/exports.d/*.exports'),
       heading('files'),
       pathScript(paths),
     ].join('\n'),
   parse: (output: string) => {
     const lines = section(output, 'etab').split('\n')
     const clients = lines.flatMap(line => {
-      const [, exported, client, options] = line.match(/^(\S+)\t([^()\s]+)\(([^)]*)\)$/) ?? []
-      return exported === path && client && options !== undefined ? [[client, options.split(',')] as const] : []
+      const [, exported = '', client, options] = line.match(/^([^\t]+)\t([^()\s]+)\(([^)]*)\)$/) ?? []
+      return decodePath(exported) === path && client && options !== undefined
+        ? [[client, options.split(',')] as const]
+        : []
     })
-    const inFile = lines.find(line => line.startsWith(`${file} /`))?.slice(file.length + 1) ?? path
+    const declared = readNumberedLines(section(output, 'lines')).flatMap(({ text, ...place }) => {
+      const [, quoted, word] = /^\s*(?:"(\/[^"]*)"|(\/[^ \t]*))/.exec(text) ?? []
+      return (quoted ?? word) ? [{ place, path: decodePath(quoted ?? word ?? '') }] : []
+    })
+    const inFile = declared.find(({ place }) => place.file === file)?.path ?? path
+    const elsewhere = declared.filter(one => one.place.file !== file && one.path === path).map(({ place }) => place)
     return present({
       exported: Object.fromEntries(clients),
       file: readPath(section(output, 'files'), file),
       ...(inFile !== path && exportsFile(inFile) === file && { otherPath: inFile }),
+      ...(elsewhere.length > 0 && { elsewhere }),
     })
   },
 })

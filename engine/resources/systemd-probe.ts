@@ -2,8 +2,9 @@ import { basename } from 'node:path/posix'
 import type { HostProbe } from '../resource/probe.ts'
 import { absent, present } from '../resource/resource.ts'
 import { secondsToHash } from '../resource/stamp.ts'
-import { sh } from '../shell/sh.ts'
-import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
+import { raw, sh } from '../shell/sh.ts'
+import { numberedLinesScript } from './foreign-lines.ts'
+import { heading, type PathState, pathScript, readPath, section, unescapeMount } from './path-state.ts'
 
 export type Mounted = { readonly source: string; readonly type: string }
 
@@ -34,10 +35,13 @@ interface UnitProbeOptions {
   readonly where?: string
   /** Source of a bind mount. The kernel's table has only its device, so the two paths are compared. */
   readonly bindOf?: string | undefined
+  /** Source that may be a link to a device. The kernel's table has another name of that device. */
+  readonly device?: string | undefined
 }
 
 /** All units of a play are read by one `systemctl show`; mounts are read from the kernel's table, because stat may hang. */
-export function unitProbe({ unit, inputs, file, where, bindOf }: UnitProbeOptions): HostProbe<UnitState> {
+export function unitProbe(options: UnitProbeOptions): HostProbe<UnitState> {
+  const { unit, inputs, file, where, bindOf, device } = options
   const watchedPaths = file ? [...inputs, file] : inputs
   return {
     of: 'host',
@@ -47,7 +51,8 @@ export function unitProbe({ unit, inputs, file, where, bindOf }: UnitProbeOption
       ...watchedPaths.flatMap(path => [`input ${path}`, `marker ${unit}`]),
       ...(file ? [`file ${file}`] : []),
       ...(where ? [`where ${where}`] : []),
-      ...(bindOf ? [`bind ${bindOf} ${where}`] : []),
+      ...(bindOf ? [`bind ${bindOf}\t${where}`] : []),
+      ...(device ? [`device ${device}`] : []),
     ],
     script: unitScript,
     timeoutSeconds: secondsToHash(inputs),
@@ -68,7 +73,7 @@ export function unitProbe({ unit, inputs, file, where, bindOf }: UnitProbeOption
           ...(properties.NeedDaemonReload === 'yes' || hasUnloadedDropIns(output, unit, properties) ? [unitFiles] : []),
         ],
         file: found,
-        mounted: where ? readMount(section(output, 'mounts'), where, bindOf) : null,
+        mounted: where ? readMount(section(output, 'mounts'), options) : null,
       })
     },
   }
@@ -121,10 +126,24 @@ done`,
     heading('sums'),
     inputs.length > 0 ? checksumScript(inputs) : '',
     heading('mounts'),
-    mounts.length > 0 ? sh`grep -F ${mounts.flatMap(where => ['-e', ` ${where} `])} /proc/self/mountinfo` : '',
-    ...keysOfKind('bind', keys).map(pair => sh`set -- ${pair.split(' ')}; [ ! "$1" -ef "$2" ] || echo "bind $1 $2"`),
+    mounts.length > 0 ? mountsScript(keys) : '',
     ':',
   ].join('\n')
+}
+
+/** Of fstab's options, which may include a password, only whether they have `noauto` is printed. */
+function mountsScript(keys: readonly string[]): string {
+  const patterns = keysOfKind('where', keys).flatMap(where => ['-e', ` ${where.replaceAll(' ', '\\040')} `])
+  const bindScript = (pair: string): string =>
+    sh`set -- ${pair.split('\t')}; [ ! "$1" -ef "$2" ] || printf 'same\t%s\t%s\n' "$1" "$2"`
+  return sh`mounted=$(grep -F ${patterns} /proc/self/mountinfo); printf '%s\n' "$mounted"
+${raw(keysOfKind('bind', keys).map(bindScript).join('\n'))}
+set -f
+for link in ${keysOfKind('device', keys)}; do for word in $mounted; do
+  case $word in (/dev/*) [ ! "$link" -ef "$word" ] || printf 'same\t%s\t%s\n' "$link" "$word" ;; esac
+done; done
+${raw(heading('fstab'))}
+${raw(numberedLinesScript('/etc/fstab', '$1, $2, ($4 ~ /(^|,)noauto(,|$)/)'))}`
 }
 
 /**
@@ -185,11 +204,14 @@ function readUnit(output: string, unit: string): Properties {
 }
 
 /** Fields of /proc/self/mountinfo: `id parent major:minor root WHERE options tags... - TYPE SOURCE options`. */
-function readMount(output: string, where: string, bindOf: string | undefined): Mounted | null {
-  const line = output.split('\n').findLast(line => line.split(' ')[4] === where)
+function readMount(output: string, { where, bindOf, device }: UnitProbeOptions): Mounted | null {
+  const lines = output.split('\n')
+  const line = lines.findLast(line => /^\d/.test(line) && unescapeMount(line.split(' ')[4] ?? '') === where)
   const [type, source] = line?.split(' - ')[1]?.split(' ') ?? []
-  const isBound = bindOf !== undefined && output.split('\n').includes(`bind ${bindOf} ${where}`)
-  return type && source ? { type, source: isBound ? bindOf : source } : null
+  if (!type || !source) return null
+  if (bindOf !== undefined && lines.includes(`same\t${bindOf}\t${where}`)) return { type, source: bindOf }
+  if (device !== undefined && lines.includes(`same\t${device}\t${source}`)) return { type, source: device }
+  return { type, source: unescapeMount(source) }
 }
 
 /**

@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest'
 import type { HostProbe } from '../resource/probe.ts'
-import { absent, present, type WillChange } from '../resource/resource.ts'
+import { type AnyResource, absent, present, remainingChanges, type WillChange } from '../resource/resource.ts'
 import { sha256 } from './content.ts'
 import { file } from './file.ts'
 import { mount, mountUnit } from './mount.ts'
 import { findStaleInputs, type UnitState, unitProbe } from './systemd-probe.ts'
-import { systemdUnit, unitRef } from './unit.ts'
+import { asRole } from './testing/run-list.ts'
+import { type SystemdUnitOptions, systemdUnit, unitRef } from './unit.ts'
 
 const nothing = { change: () => false }
 const conf = file({ path: '/etc/a.conf', content: '' })
@@ -32,7 +33,7 @@ test('a file that cannot be enabled does not count if the resource replaces it b
   const enabled = (content: string, found = 'static') =>
     systemdUnit({ name: 'a', unitFile: content, enabled: true })
       .diff(present({ ...state, enabled: found }), nothing)
-      .filter(({ attribute }) => attribute === 'enabled')
+      .filter(({ attribute }) => attribute !== 'file')
   expect(enabled('[Service]\nExecStart=/bin/true\n[Install]\nWantedBy=multi-user.target\n')).toEqual([
     { attribute: 'enabled', before: false, after: true },
   ])
@@ -69,6 +70,36 @@ test('undeclared attributes are not changed, and false is declared', () => {
     'running',
   ])
   expect(off.diff(absent, nothing)).toEqual([])
+})
+
+const usersUnit = (options: Omit<SystemdUnitOptions, 'name'>) =>
+  asRole(systemdUnit({ name: 'a', ...options }))[0] as AnyResource
+
+test('an inactive unit is loaded again if its file or a drop-in has changed, or is about to', () => {
+  const reload = [{ attribute: 'daemon-reload', before: 'needed', after: 'done' }]
+  const inactive = present({ ...state, active: 'inactive' })
+  const outdated = present({ ...inactive.state, stale: ['unit files'] })
+  const after = (name: string) => ({
+    change: () => true,
+    earlier: () => [{ kind: 'file', id: `/etc/systemd/system/${name}` }],
+  })
+  const unit = usersUnit({})
+  expect(unit.diff(outdated, nothing)).toEqual(reload)
+  for (const name of ['a.service', 'a.service.d/one.conf']) expect(unit.diff(inactive, after(name))).toEqual(reload)
+  expect(unit.diff(inactive, after('aa.service'))).toEqual([])
+  expect(unit.diff(absent, after('a.service'))).toEqual([])
+  expect(remainingChanges(unit, outdated)).toEqual([])
+  expect(systemdUnit({ name: 'a' }).diff(outdated, nothing)).toEqual([])
+})
+
+test('an own unit file without [Install] gets a warning, and is not called enabled', () => {
+  const unit = usersUnit({ enabled: true, running: true, unitFile: '[Service]\nExecStart=true\n' })
+  const changes = unit.diff(absent, nothing)
+  expect(changes.map(({ attribute }) => attribute)).toEqual(['file', 'at boot', 'running'])
+  const warning = [expect.stringContaining('a.service will not start at boot')]
+  expect(unit.warnings?.(absent, changes)).toEqual(warning)
+  expect(unit.warnings?.(present({ ...state, enabled: 'static' }), [])).toEqual(warning)
+  expect(unit.warnings?.(present(state), [])).toEqual([])
 })
 
 const hash = (text: string) => sha256(text).slice('sha256:'.length)
@@ -142,6 +173,7 @@ test.each([
   ['/mnt/nfs-share', 'mnt-nfs\\x2dshare.mount'],
   ['/srv', 'srv.mount'],
   ['/srv/a b', 'srv-a\\x20b.mount'],
+  ['/srv/música', 'srv-m\\xc3\\xbasica.mount'],
   ['/.hidden/x_y:z.1', '\\x2ehidden-x_y:z.1.mount'],
 ])('the unit of a mount at %s is %s', (where, unit) => {
   expect(mountUnit(where)).toBe(unit)
@@ -157,6 +189,21 @@ test('another mount at its path is reported', () => {
   expect(nfs.diff(at('10.0.0.6:/srv'), nothing)).toEqual([
     { attribute: 'source', before: '10.0.0.6:/srv', after: '10.0.0.5:/srv' },
   ])
+})
+
+test.each([
+  ['UUID=0a34-07de', '/dev/disk/by-uuid/0a34-07de'],
+  ['PARTUUID="12ab-01"', '/dev/disk/by-partuuid/12ab-01'],
+  ['LABEL=Mi música', '/dev/disk/by-label/Mi\\x20música'],
+  ['//nas/100% TV', '//nas/100%% TV'],
+])('the source %s is %s in the unit file', (what, written) => {
+  const [text] = mount({ what, where: '/mnt/a', type: 'auto' }).texts?.(absent) ?? []
+  expect(text?.after).toContain(`\nWhat=${written}\n`)
+})
+
+test.each(['a\nb', 'a ', 'a\\'])('%j would not stay as it is in a unit file, and is refused', text => {
+  expect(() => mount({ what: text, where: '/mnt/a', type: 'auto' })).toThrow(TypeError)
+  expect(() => mount({ what: 'a', where: `/mnt/${text}`, type: 'auto' })).toThrow(TypeError)
 })
 
 test('names are checked, and freshAfter takes only resources', () => {

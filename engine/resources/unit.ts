@@ -13,6 +13,7 @@ import {
   partWarnings,
   removalBlocker,
   rootFile,
+  stateOf,
   withFile,
 } from './file-part.ts'
 import { checkName } from './names.ts'
@@ -94,6 +95,34 @@ function staleChanges(
   return [{ attribute: 'has read', before: `an older ${[...stale].sort().join(', ')}`, after: 'the current one' }]
 }
 
+/** The attributes that a plan of 0.8.0 does not have. */
+export const daemonReload = 'daemon-reload'
+export const atBoot = 'at boot'
+
+const isUnitPath = (path: string): boolean => /^\/(etc|run|(usr\/(local\/)?)?lib)\/systemd\/system\//.test(path)
+
+/**
+ * systemd keeps the files of a loaded unit in memory, also while it is inactive, so a timer would start the old
+ * command. Any other change of the unit includes the reload.
+ */
+function reloadChanges({ unit }: UnitSpec, current: Present<UnitState> | Absent, will: WillChange): readonly Change[] {
+  const state = stateOf(current)
+  const names = [unit, unit.replace(/@.*\./, '@.')]
+  const changing = (will.earlier?.() ?? []).filter(ref => ref.kind === 'file' && isUnitPath(ref.id) && will.change(ref))
+  // A new unit is read when it is first used, unless a package has loaded it before its drop-in was written.
+  const isOwn = ({ id }: Ref): boolean =>
+    names.some(name => id.includes(`/${name}.d/`) || (state !== null && id.endsWith(`/system/${name}`)))
+  const isNeeded = state?.stale.includes(unitFiles) || changing.some(isOwn)
+  return isNeeded ? [{ attribute: daemonReload, before: 'needed', after: 'done' }] : []
+}
+
+/** `systemctl enable` succeeds for such a unit, and does nothing. */
+const lacksInstallSection = ({ enabled, file }: UnitSpec): boolean =>
+  enabled === true && file !== undefined && !hasLine(file.content, '[Install]', true)
+
+const asStatic = (change: Change): Change =>
+  change.attribute === 'enabled' ? { attribute: atBoot, before: null, after: 'not started' } : change
+
 /** Changes only what differs; a running unit is restarted only if it is stale. */
 export async function applyUnit(
   on: HostWriter,
@@ -152,8 +181,9 @@ const isNotLoaded = (state: UnitState | undefined): boolean => state === undefin
  * Earlier resources may have changed the unit's files, so check again whether a daemon-reload is needed. If the
  * resource's file replaces a package's, systemd does not detect that by itself.
  */
-function reloadWhereNeeded({ unit, file }: UnitSpec, state: UnitState | undefined): string {
-  if (state?.stale.includes(unitFiles)) return 'systemctl daemon-reload'
+function reloadWhereNeeded({ unit, file, inputs }: UnitSpec, state: UnitState | undefined): string {
+  // An input may be the file of another unit, such as the service of a timer.
+  if (state?.stale.includes(unitFiles) || inputs.some(isUnitPath)) return 'systemctl daemon-reload'
   return sh`case $(systemctl show --property=NeedDaemonReload,LoadState,FragmentPath -- ${unit}) in
   (*=yes*|*=not-found*) systemctl daemon-reload ;;
   (*${file ? `FragmentPath=${file.path}` : ''}*) ;;
@@ -165,8 +195,8 @@ esac`
 const notLoadedExitCode = 5
 
 /** Stops a unit, and removes its file and its marker. Fails if the unit is in use. */
-export const unitRemoval = (unit: string, path: string): string => sh`
-systemctl disable --no-reload -- ${unit}
+export const unitRemoval = (unit: string, path: string, hasLinks = true): string => sh`
+${raw(hasLinks ? sh`systemctl disable --no-reload -- ${unit}` : '')}
 systemctl stop -- ${unit} || [ $? = ${notLoadedExitCode} ]
 rm -f -- ${path} ${markerOf(unit)}
 systemctl daemon-reload
@@ -191,7 +221,10 @@ function startCommands(
 export interface SystemdUnitOptions {
   /** `nfs-server` or `nfs-server.service`; an instance of a template, such as `getty@tty2`. */
   readonly name: string
-  /** Starts at boot. Unchanged if undefined; a unit that cannot be enabled counts as enabled. */
+  /**
+   * Starts at boot. Unchanged if undefined; a unit that cannot be enabled counts as enabled. A `unitFile` without an
+   * `[Install]` section gets a warning.
+   */
   readonly enabled?: boolean
   /** Runs now. Unchanged if undefined. */
   readonly running?: boolean
@@ -233,7 +266,8 @@ const ownFile = (unit: string): string => `/etc/systemd/system/${unit}`
 
 /**
  * A systemd unit: its state at boot, its current state, and whether it has read the current version of its files. A
- * restart follows from that state, not from an event.
+ * restart follows from that state, not from an event. If its unit file or a drop-in has changed, systemd reads them
+ * again, also for a unit that does not run.
  */
 export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
   const unit = instanceName(options.name)
@@ -252,7 +286,7 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
     ...(reload && { reload }),
     ...(validate !== undefined && { validate }),
   }
-  return {
+  const resource: Resource<UnitState> = {
     kind: 'systemd-unit',
     id: unit,
     after: [...watches, { kind: 'file', id: ownFile(unit) }],
@@ -260,7 +294,14 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
     probe: unitProbe({ unit, inputs, ...(file && { file: file.path }) }),
     ...(running && { health: unitHealth(unit) }),
     ...((reload || validate) && { wish: { reload: reload ?? false, validate: validate ?? '' } }),
-    diff: (current, will) => unitChanges(desired, current, will),
+    diff: (current, will) => {
+      const changes = unitChanges(desired, current, will)
+      // The lab's own units have a `unitFile`, or are restarted by their roles.
+      if (changes.length === 0 && resource.site && !running) return reloadChanges(desired, current, will)
+      return lacksInstallSection(desired) ? changes.map(asStatic) : changes
+    },
+    // A later resource may write a drop-in, which must not fail the run.
+    ...(!running && { isSettled: current => unitChanges(desired, current, { change: () => false }).length === 0 }),
     refuse: (current, will) =>
       file
         ? partBlocker(file)(current, will)
@@ -269,14 +310,26 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
           : undefined,
     warnings(current, changes) {
       const skipped = this.site && running === undefined && explainSkippedRestart(desired, current, changes)
-      return [...(file ? partWarnings(file)(current) : []), ...(skipped ? [skipped] : [])]
+      // A drop-in may have the section.
+      const isStatic = lacksInstallSection(desired) && (changes.length > 0 || stateOf(current)?.enabled === 'static')
+      const notAtBoot =
+        isStatic &&
+        `${unit} will not start at boot: its unitFile has no [Install] section. Add one, with WantedBy=${bootTargetOf(unit)}.`
+      return [...(file ? partWarnings(file)(current) : []), ...[skipped, notAtBoot].flatMap(text => text || [])]
     },
     texts: current => (file ? [partText('file', file, current.is === 'present' ? current.state.file : null)] : []),
-    apply: (on, current, unseen) => applyUnit(on, desired, current, unseen),
+    apply: async (on, current, unseen = { change: () => false }) => {
+      const isReloadOnly = resource.diff(current, unseen).some(({ attribute }) => attribute === daemonReload)
+      if (isReloadOnly) await on.run('systemctl daemon-reload', { what: `load ${unit} again`, timeoutSeconds: 300 })
+      else await applyUnit(on, desired, current, unseen)
+    },
     adviseOn: remaining =>
       running && remaining.some(({ attribute }) => attribute === 'running') ? adviseOnExit(unit) : undefined,
   }
+  return resource
 }
+
+const bootTargetOf = (unit: string): string => (unit.endsWith('.timer') ? 'timers.target' : 'multi-user.target')
 
 /** For a unit whose role does not declare `running`. One that was stopped on purpose needs no explanation. */
 function explainSkippedRestart(

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
 import { play } from '../../engine/play/plays/play.ts'
 import { defineRole } from '../../engine/play/roles/role.ts'
+import type { PlannedChange } from '../../engine/report/plan.ts'
 import { onOperator, type Resource, unknown } from '../../engine/resource/resource.ts'
 import { operatorFile } from '../../engine/resources/operator-file.ts'
 import { Secret } from '../../engine/shell/secret.ts'
@@ -232,4 +233,16 @@ it('lists removed and added changes', () => {
   const why = { host: 'h', role: 'r', kind: 'k', id: 'i', why: 'until then' }
   expect(differences(none, { ...none, unknown: [why] })).toEqual(['+ h k i: unknown, until then'])
   expect(differences({ ...none, changes: [change] }, { ...none, changes: [change] })).toEqual([])
+})
+
+it('accepts a plan of 0.8.0, which has no daemon-reload and calls a unit without [Install] enabled', () => {
+  const unit = { host: 'h', role: 'r', kind: 'systemd-unit', id: 'a.service' }
+  const enabled = { ...unit, attribute: 'enabled', before: false, after: true }
+  const notAtBoot = { ...unit, attribute: 'at boot', before: null, after: 'not started' }
+  const reload = { ...unit, id: 'b.service', attribute: 'daemon-reload', before: 'needed', after: 'done' }
+  const planOf = (...changes: readonly PlannedChange[]) => ({ lab: 'l', hosts: ['h'], changes, unknown: [] })
+  expect(differences(planOf(enabled), planOf(notAtBoot, reload))).toEqual([])
+  expect(differences(planOf(notAtBoot, reload), planOf(notAtBoot, reload))).toEqual([])
+  expect(differences(planOf(notAtBoot), planOf(notAtBoot, reload))).toHaveLength(1)
+  expect(differences(planOf(), planOf(notAtBoot))).toHaveLength(1)
 })

@@ -10,6 +10,7 @@ import type { Json, Reporter } from '../../engine/report/events.ts'
 import { type Plan, PlanCollector, type PlannedChange, planFormat } from '../../engine/report/plan.ts'
 import { counted, truncateList } from '../../engine/report/text.ts'
 import { isCondition, type Ref } from '../../engine/resource/resource.ts'
+import { atBoot, daemonReload } from '../../engine/resources/unit.ts'
 import { keyOfDigest } from '../../engine/shell/secret.ts'
 import { labsFolder } from '../../engine/state/folders.ts'
 
@@ -139,14 +140,18 @@ export async function performPlan(
   if (mismatches.length > 0) throw planOutdatedError(file, plan, mismatches)
   const changedResources = new Set(plan.changes.map(change => keyOf(change.host, change)))
   print(`${file} of ${plan.madeAt}: ${counted(changedResources.size, 'change')}, still up to date.\n`)
-  return apply(createPlanGuard(file, plan))
+  return apply(createPlanGuard(file, plan, found.plan.changes.filter(isReload)))
 }
 
 const keyOf = (host: string, { kind, id }: Ref): string => JSON.stringify([host, kind, id])
 
-/** Also permits resources whose state was unknown when the plan was made. */
-function createPlanGuard(file: string, plan: PlanFile): (host: string, resource: Ref) => void {
-  const named = new Set([...plan.changes, ...plan.unknown].map(each => keyOf(each.host, each)))
+/** Also permits resources whose state was unknown when the plan was made, and `reloads`, which older plans lack. */
+function createPlanGuard(
+  file: string,
+  plan: PlanFile,
+  reloads: readonly PlannedChange[],
+): (host: string, resource: Ref) => void {
+  const named = new Set([...plan.changes, ...plan.unknown, ...reloads].map(each => keyOf(each.host, each)))
   return (host, resource) => {
     if (!named.has(keyOf(host, resource)))
       throw planOutdatedError(file, plan, [`+ ${host} ${resource.kind} ${resource.id}: would change now`])
@@ -189,7 +194,7 @@ interface AttributeChange {
 export function differences(before: Compared, after: Compared): readonly string[] {
   const [old, fresh] = [
     listAttributeChanges(withCurrentSecretDigests(before, after)),
-    listAttributeChanges(withoutAdditions(after, before)),
+    listAttributeChanges(withOlderUnitChanges(withoutAdditions(after, before), before)),
   ]
   return [...listMissing(old, fresh).map(line => `- ${line}`), ...listMissing(fresh, old).map(line => `+ ${line}`)]
 }
@@ -206,6 +211,18 @@ function withoutAdditions(now: Compared, plan: Compared): Compared {
     changes: plan.changes.some(isSources) ? now.changes : now.changes.filter(change => !isSources(change)),
     unknown: plan.unknown.some(followsFetch) ? now.unknown : now.unknown.filter(each => !followsFetch(each)),
   }
+}
+
+const isReload = ({ kind, attribute }: PlannedChange): boolean => kind === 'systemd-unit' && attribute === daemonReload
+
+/** A plan of 0.8.0 has no `daemon-reload`, and says `enabled` also of a unit that cannot be enabled. */
+function withOlderUnitChanges(now: Compared, plan: Compared): Compared {
+  const isStatic = ({ kind, attribute }: PlannedChange) => kind === 'systemd-unit' && attribute === atBoot
+  if (plan.changes.some(change => isReload(change) || isStatic(change))) return now
+  const changes = now.changes
+    .filter(change => !isReload(change))
+    .map(change => (isStatic(change) ? { ...change, attribute: 'enabled', before: false, after: true } : change))
+  return { ...now, changes }
 }
 
 /**

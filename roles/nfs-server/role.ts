@@ -5,6 +5,7 @@ import { aptPackages } from '../../engine/resources/apt-packages.ts'
 import { assertion } from '../../engine/resources/assertion.ts'
 import { directory } from '../../engine/resources/directory.ts'
 import { file } from '../../engine/resources/file.ts'
+import { checkName, checkPath } from '../../engine/resources/names.ts'
 import { nfsExport, type OtherClients } from '../../engine/resources/nfs-export.ts'
 import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
@@ -30,6 +31,8 @@ export const nfsServer = defineRole({
   },
   resources: ({ path, folders, uid, mountdPort, nodes }, view) => {
     const { lab } = view
+    // Manifests and scripts of the lab contain the path as it is.
+    checkName('export path', checkPath(path), /^[A-Za-z0-9_.:/@+-]+$/)
     const shared = systemsOf(view).flatMap(({ use: { storage } }) =>
       storage && 'shared' in storage ? storage.shared : [],
     )
