@@ -94,6 +94,12 @@ export interface Fold {
   readonly size: number
 }
 
+/** Marks a file, directory or removal of a `folder`, whose changes the output for people shows as one line. */
+export interface FolderPart {
+  readonly path: string
+  readonly isLast: boolean
+}
+
 export interface HostCount {
   ok: number
   changed: number
@@ -166,6 +172,7 @@ export type ResourceEnd = Stamped<
     /** The host continues after this failure, and the run fails at its end. */
     goesOn?: true
     fold?: Fold
+    folder?: FolderPart
   }
 >
 /** A long wait. Sent at its beginning and whenever `detail` changes. */

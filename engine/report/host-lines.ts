@@ -100,9 +100,16 @@ function resourceLine(event: ResourceEnd, style: Style, { verbose, wordings }: D
 }
 
 /** One line for the folded resources of a host, if it has any. It is `unknown` only if no change is certain. */
-export function foldLine(events: readonly ResourceEnd[], what: string, style: Style): HostLine | undefined {
+export function foldLine(
+  events: readonly ResourceEnd[],
+  what: string,
+  style: Style,
+  details?: Pick<LineDetails, 'details' | 'seconds'>,
+): HostLine | undefined {
   const event = events.findLast(({ outcome }) => outcome !== 'unknown') ?? events.at(-1)
-  return event && lineBuilder(event, outcomeLabels[event.outcome], text => style.outcome(event.outcome, text), what)()
+  return (
+    event && lineBuilder(event, outcomeLabels[event.outcome], text => style.outcome(event.outcome, text), what)(details)
+  )
 }
 
 /** `wanted: mode 0644`, `owner root:root`. */

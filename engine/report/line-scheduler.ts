@@ -1,5 +1,6 @@
 import type { Wordings } from './actions.ts'
-import type { Event, HostLoss } from './events.ts'
+import type { Event, HostLoss, ResourceEnd } from './events.ts'
+import { FoldedFolders } from './folded-folders.ts'
 import { FoldedRoles, isFolded } from './folded-roles.ts'
 import { type HostLine, hostLineOf, LineMerger } from './host-lines.ts'
 import type { Style } from './layout.ts'
@@ -14,7 +15,7 @@ export interface SchedulerOptions {
   /** Waits are shown in live lines. */
   readonly live: boolean
   readonly wordings?: Wordings | undefined
-  /** Show the resources of a fold as one line. */
+  /** Show the resources of a fold, and the parts of a folder, as one line. */
   readonly folds: boolean
   /** Name the plays that have changed nothing, too. */
   readonly namesEveryPlay: boolean
@@ -28,6 +29,7 @@ interface Play {
   readonly hosts: readonly string[]
   readonly merger: LineMerger<HostLine>
   readonly folded: FoldedRoles
+  readonly folders: FoldedFolders
   /** Its summary, if the play is printed as a block. */
   ended?: readonly string[]
   hasResources?: boolean
@@ -79,6 +81,7 @@ export class LineScheduler {
           hosts: event.hosts,
           merger: new LineMerger(),
           folded: new FoldedRoles(event.hosts, style),
+          folders: new FoldedFolders(style, this.#options.wordings),
         })
         return []
       case 'resource.start':
@@ -130,7 +133,13 @@ export class LineScheduler {
   #onResourceEnd(event: Extract<Event, { type: 'resource.end' }>): readonly string[] {
     const play = this.#plays.get(event.play)
     if (play) play.hasResources = true
-    if (!play || !event.fold || !this.#options.folds) return this.#onHostEvent(event)
+    if (!play || !this.#options.folds) return this.#onHostEvent(event)
+    const folderLines = play.folders.add(event).flatMap(line => this.#addLine(line, event.play))
+    return event.folder ? folderLines : [...folderLines, ...this.#onRoleEvent(play, event)]
+  }
+
+  #onRoleEvent(play: Play, event: ResourceEnd): readonly string[] {
+    if (!event.fold) return this.#onHostEvent(event)
     this.hasFolded ||= isFolded(event)
     const own = isFolded(event) ? [] : this.#onHostEvent(event)
     const finished = play.folded.add(event)
@@ -143,6 +152,10 @@ export class LineScheduler {
     if (!hostLine) return []
     const title =
       'play' in event ? event.play : [...this.#plays].find(([, { hosts }]) => hosts.includes(hostLine.host))?.[0]
+    return this.#addLine(hostLine, title)
+  }
+
+  #addLine(hostLine: HostLine, title: string | undefined): readonly string[] {
     const play = title === undefined ? undefined : this.#plays.get(title)
     if (title === undefined || !play) return this.#underHeading(() => this.#lines.groups([[hostLine]]))
     // A host outside the play acts before or after the others (`around`), so flush their lines to keep the order.
@@ -194,7 +207,7 @@ export class LineScheduler {
   #flushPlay(title: string): readonly string[] {
     const play = this.#plays.get(title)
     if (!play) return []
-    for (const line of play.folded.flush()) play.merger.add(line)
+    for (const line of [...play.folders.flush(), ...play.folded.flush()]) play.merger.add(line)
     if (!this.#tally.check) return this.#take(title, Infinity)
     const groups = play.merger.take({ expectedHosts: [], until: Infinity })
     if (groups.length === 0) return play.ended ? this.#nameUnchanged(title) : []

@@ -38,8 +38,18 @@ export const printable = (text: string): string =>
     .replace(/\t/g, '    ')
     .replace(/[\0-\x09\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/g, '')
 
+const unprintable = /[\0-\x09\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/
+
+/** Nearly all events are, and a large folder has tens of thousands, so they are not copied. */
+function isPrintable(value: unknown): boolean {
+  if (typeof value === 'string') return !unprintable.test(value)
+  if (value === null || typeof value !== 'object') return true
+  return Object.keys(value).every(key => isPrintable(key) && isPrintable(Reflect.get(value, key)))
+}
+
 /** Applies `printable` to every string in a value. Human-readable reporters call it on every event first. */
 export function sanitize<T>(value: T): T {
+  if (isPrintable(value)) return value
   if (typeof value === 'string') return printable(value) as T
   if (Array.isArray(value)) return value.map(sanitize) as T
   if (value === null || typeof value !== 'object') return value
