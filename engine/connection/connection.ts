@@ -93,21 +93,48 @@ export interface UploadDirectory {
   readonly owner: string
 }
 
+/** Content that is read while it is sent. */
+export interface UploadSource {
+  readonly size: number
+  /** Hexadecimal. */
+  readonly sha256: string
+  /** Throws if the content no longer has that size and checksum, at the latest after its last chunk. */
+  read(): Iterable<Uint8Array>
+}
+
 /** A file with its whole content. Its directory must exist. */
 export interface UploadFile extends UploadDirectory {
-  readonly content: string | Uint8Array
+  readonly content: string | Uint8Array | UploadSource
   /** The path that the file is renamed to after validation. Default: `path`. */
   readonly destination?: string
   /** Adds the file to the host's list of `secretFiles`. */
   readonly isSecret?: true
 }
 
-export type UploadEntry = UploadFile | UploadDirectory
+/** A new symbolic link. Only the upload of a tree creates links. */
+export interface UploadLink {
+  readonly path: string
+  readonly target: string
+}
+
+export type UploadEntry = UploadFile | UploadDirectory | UploadLink
 
 export const isFile = (entry: UploadEntry): entry is UploadFile => 'content' in entry
 
-export const bytesOf = (content: string | Uint8Array): Uint8Array =>
-  typeof content === 'string' ? Buffer.from(content) : content
+export const isLink = (entry: UploadEntry): entry is UploadLink => 'target' in entry
+
+export const isDirectory = (entry: UploadEntry): entry is UploadDirectory => !isFile(entry) && !isLink(entry)
+
+export const isSource = (content: UploadFile['content']): content is UploadSource =>
+  typeof content !== 'string' && 'read' in content
+
+export const sizeOf = (content: UploadFile['content']): number =>
+  isSource(content) ? content.size : Buffer.byteLength(content)
+
+export function bytesOf(content: UploadFile['content']): Uint8Array {
+  if (isSource(content)) return Buffer.concat([...content.read()])
+  return typeof content === 'string' ? Buffer.from(content) : content
+}
 
 /** Why a firewall drops this machine's connections, and how to regain access. */
 export interface Lockout {

@@ -4,7 +4,15 @@ import type { Duplex } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import { fileUnwritable } from '../errors.ts'
 import { redact } from '../shell/redact.ts'
-import { bytesOf, type Connection, type ExecOptions, type ExecResult, type UploadFile } from './connection.ts'
+import {
+  bytesOf,
+  type Connection,
+  type ExecOptions,
+  type ExecResult,
+  isSource,
+  sizeOf,
+  type UploadFile,
+} from './connection.ts'
 
 /** One line of the log: a command that has ended. */
 export interface ExecEntry {
@@ -126,13 +134,21 @@ class LoggedConnection implements Connection {
 const maxSecretBytes = 1024 * 1024
 const chunkBytes = 4 * 1024 * 1024
 
-async function describeFile({ path, mode, owner, content }: UploadFile): Promise<LoggedFile> {
-  const bytes = bytesOf(content)
-  const file = { path, mode, owner, bytes: bytes.length }
-  if (bytes.length <= maxSecretBytes) {
-    const text = Buffer.from(bytes).toString('utf8')
-    if (redact(text) !== text) return file
+function mayHaveSecret(content: UploadFile['content']): boolean {
+  try {
+    const text = Buffer.from(bytesOf(content)).toString('utf8')
+    return redact(text) !== text
+  } catch {
+    // Its source has changed, so the content that was sent is not known.
+    return true
   }
+}
+
+async function describeFile({ path, mode, owner, content }: UploadFile): Promise<LoggedFile> {
+  const file = { path, mode, owner, bytes: sizeOf(content) }
+  if (file.bytes <= maxSecretBytes && mayHaveSecret(content)) return file
+  if (isSource(content)) return { ...file, sha256: content.sha256 }
+  const bytes = bytesOf(content)
   const hash = createHash('sha256')
   for (let at = 0; at < bytes.length; at += chunkBytes) {
     hash.update(bytes.subarray(at, at + chunkBytes))

@@ -1,6 +1,6 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { dirname } from 'node:path/posix'
-import { Readable } from 'node:stream'
+import { PassThrough, Readable } from 'node:stream'
 import { tar } from '../archive/tar.ts'
 import { AndamioError } from '../errors.ts'
 import { quote } from '../shell/quote.ts'
@@ -10,7 +10,11 @@ import {
   type Connection,
   type ExecOptions,
   type ExecResult,
+  isDirectory,
   isFile,
+  isLink,
+  isSource,
+  sizeOf,
   type UploadDirectory,
   type UploadEntry,
   type UploadFile,
@@ -57,10 +61,12 @@ const markSecretsScript = (files: readonly UploadFile[]): string =>
   files.flatMap(file => (file.isSecret ? markSecretScript(destinationOf(file)) : [])).join('\n')
 
 /** Shell text that runs before a file is written; if it exits, nothing is written. */
-interface UploadGuard {
+export interface UploadGuard {
   readonly script: string
   /** Added to the upload's timeout for this script. */
   readonly seconds: number
+  /** Returns the script with a new permit. A stream uses this instead, because its transfer may outlast a permit. */
+  renew?(): Promise<string>
 }
 
 const noGuard: UploadGuard = { script: '', seconds: 0 }
@@ -76,10 +82,9 @@ export async function sendEntries(
 ): Promise<ExecResult> {
   checkModes(entries)
   const files = entries.filter(isFile)
-  const { argv, stdin } =
-    countFittingEntries(entries) === entries.length ? asArchive(entries, files, guard) : asStream(entries, guard)
-  return connection.exec(argv.map(quote).join(' '), {
-    ...(stdin && { stdin }),
+  if (countFittingEntries(entries) < entries.length) return sendLargeFile(connection, entries, guard)
+  return connection.exec(`sh -c ${quote(unpack(entries, guard.script))}`, {
+    ...(files.length > 0 && { stdin: archive(files) }),
     files,
     timeoutSeconds: guard.seconds + uploadTimeoutSeconds(files),
   })
@@ -112,26 +117,66 @@ export async function sendAndRun(
 }
 
 function checkModes(entries: readonly UploadEntry[]): void {
-  for (const { mode } of entries) if (!/^0?[0-7]{3,4}$/.test(mode)) throw new TypeError(`not an octal mode: ${mode}`)
+  for (const entry of entries)
+    if (!isLink(entry) && !/^0?[0-7]{3,4}$/.test(entry.mode)) throw new TypeError(`not an octal mode: ${entry.mode}`)
 }
 
 function uploadTimeoutSeconds(files: readonly UploadFile[]): number {
-  const bytes = files.reduce((sum, { content }) => sum + Buffer.byteLength(content), 0)
+  const bytes = files.reduce((sum, { content }) => sum + sizeOf(content), 0)
   return 60 + Math.ceil(bytes / bytesPerSecond)
 }
 
-const asArchive = (entries: readonly UploadEntry[], files: readonly UploadFile[], guard: UploadGuard) => ({
-  argv: ['sh', '-c', unpack(entries, guard.script)],
-  stdin: files.length > 0 ? archive(files) : undefined,
-})
-
-/** Large files are streamed, without a second copy in memory, in their own session. */
-function asStream([file, ...others]: readonly [UploadEntry, ...UploadEntry[]], guard: UploadGuard) {
+/** A large file is streamed, without a copy in memory, in its own session. */
+function sendLargeFile(
+  connection: Connection,
+  [file, ...others]: readonly [UploadEntry, ...UploadEntry[]],
+  guard: UploadGuard,
+): Promise<ExecResult> {
   if (others.length > 0 || !isFile(file)) throw new RangeError(`${others.length + 1} entries do not fit in one archive`)
-  const content = bytesOf(file.content)
-  const args = [file.path, file.mode, file.owner, String(content.length), destinationOf(file)]
-  const script = receive(`${guard.script}\n${markSecretsScript([file])}`)
-  return { argv: ['sh', '-c', script, 'sh', ...args], stdin: stream(content) }
+  const { content } = file
+  const args = [file.path, file.mode, file.owner, String(sizeOf(content)), destinationOf(file)]
+  const script = receive(`${streamGuardScript(guard)}\n${markSecretsScript([file])}`)
+  const command = ['sh', '-c', script, 'sh', ...args].map(quote).join(' ')
+  return sendStream(connection, { command, chunks: withChecksum(content), files: [file] }, guard)
+}
+
+const guardEnd = '# end of the guard'
+
+/** The guard within a command of `sendStream`. It asks for a renewed one on stdout, and reads it from stdin. */
+export const streamGuardScript = ({ script, renew }: UploadGuard): string =>
+  renew
+    ? sh`echo ready; andamio_guard=$(cat)
+case $andamio_guard in (*${guardEnd}) eval "$andamio_guard" ;; (*) exit 1 ;; esac`
+    : script
+
+interface StreamRequest extends Pick<ExecOptions, 'script'> {
+  /** Reads exactly `chunks` before its `streamGuardScript`, and prints nothing until then. */
+  readonly command: string
+  readonly chunks: Iterable<Uint8Array>
+  readonly files: readonly UploadFile[]
+}
+
+/** Rethrows an error of `chunks` or of the guard's renewal. The command sees it as the end of its input. */
+export async function sendStream(
+  connection: Connection,
+  { command, chunks, ...options }: StreamRequest,
+  { renew, seconds }: UploadGuard,
+): Promise<ExecResult> {
+  const stdout = new PassThrough()
+  const isReady = new Promise(resolve => stdout.on('data', resolve))
+  async function* input(): AsyncGenerator<Uint8Array> {
+    yield* chunks
+    if (renew) yield Buffer.from(`${await isReady.then(renew)}\n${guardEnd}`)
+  }
+  const stdin = Readable.from(input(), { objectMode: false })
+  try {
+    const timeoutSeconds = seconds + uploadTimeoutSeconds(options.files)
+    const result = await connection.exec(command, { ...options, stdin, stdout, timeoutSeconds })
+    if (stdin.errored) throw stdin.errored
+    return result
+  } finally {
+    stdin.destroy()
+  }
 }
 
 export function uploadFailed(result: ExecResult, host: string, path: string): AndamioError {
@@ -153,7 +198,7 @@ export function uploadFailed(result: ExecResult, host: string, path: string): An
 export const pieceBytes = 64 * 1024 * 1024
 
 /** Small enough to alternate between sending and hashing. */
-const sendBytes = 256 * 1024
+export const sendBytes = 256 * 1024
 
 /**
  * Shell text that reads `$length` bytes and a line with their checksum from stdin, and writes the file. As much work as
@@ -199,11 +244,13 @@ ${guard}
 mv -fT -- "$temporary" "$path"`
 
 /** The input of `receive`. The checksum comes last, because it is computed during the transfer. */
-function stream(content: Uint8Array): Readable {
-  return Readable.from(chunks(content), { objectMode: false })
-}
-
-function* chunks(content: Uint8Array): Generator<Uint8Array> {
+function* withChecksum(given: UploadFile['content']): Generator<Uint8Array> {
+  if (isSource(given)) {
+    yield* given.read()
+    yield Buffer.from(`${given.sha256}\n`)
+    return
+  }
+  const content = bytesOf(given)
   const sum = createHash('sha256')
   for (let at = 0; at < content.length; at += sendBytes) {
     const chunk = content.subarray(at, at + sendBytes)
@@ -224,10 +271,11 @@ export function countFittingEntries(entries: readonly UploadEntry[]): number {
   const left = { bytes: archiveLimits.bytes, pathBytes: archiveLimits.pathBytes }
   let folder: string | undefined
   const firstExcessIndex = entries.slice(0, archiveLimits.entries).findIndex(entry => {
+    if (isLink(entry)) return true
     left.pathBytes -= Buffer.byteLength(entry.path)
     if (!isFile(entry)) return folder !== undefined || left.pathBytes < 0
     folder ??= dirname(entry.path)
-    left.bytes -= Buffer.byteLength(entry.content)
+    left.bytes -= sizeOf(entry.content)
     return left.bytes < 0 || left.pathBytes < 0 || dirname(entry.path) !== folder
   })
   return firstExcessIndex < 0 ? Math.min(entries.length, archiveLimits.entries) : firstExcessIndex
@@ -242,7 +290,7 @@ export function countFittingEntries(entries: readonly UploadEntry[]): number {
  */
 function unpack(entries: readonly UploadEntry[], guard: string): string {
   const files = entries.filter(isFile)
-  const directories = entries.filter(entry => !isFile(entry))
+  const directories = entries.filter(isDirectory)
   return sh`set -eu; trap 'exit 1' HUP INT TERM PIPE
 ${raw(files.length > 0 ? receiveArchive(files, directories.length > 0) : '')}
 ${raw(guard)}
@@ -274,7 +322,7 @@ ${raw(commandPerValue(files, ({ mode }) => mode, 'chmod', numbered))}
 sync -d ${numbers}`
 }
 
-const findExistingParent = sh`until [ -d "$beside/" ]; do beside=\${beside%/*}; done`
+export const findExistingParent: string = sh`until [ -d "$beside/" ]; do beside=\${beside%/*}; done`
 const numbered = (_: UploadFile, number: number): string => String(number)
 
 /** The input of `unpack`: the files by their numbers, and their checksums. */
@@ -310,8 +358,22 @@ function commandPerValue<E>(
   command: 'chown' | 'chown -h' | 'chmod',
   name: (entry: E, number: number) => string,
 ): string {
+  return groupNames(entries, getValue, name)
+    .map(([value, names]) => sh`${raw(command)} -- ${value} ${names}`)
+    .join('\n')
+}
+
+/** Returns each value with the names of the entries that have it. */
+export function groupNames<E>(
+  entries: readonly E[],
+  getValue: (entry: E) => string,
+  name: (entry: E, number: number) => string,
+): readonly (readonly [value: string, names: readonly string[]])[] {
   const groups = new Map<string, string[]>()
-  for (const [number, entry] of entries.entries())
-    groups.set(getValue(entry), [...(groups.get(getValue(entry)) ?? []), name(entry, number)])
-  return [...groups].map(([value, names]) => sh`${raw(command)} -- ${value} ${names}`).join('\n')
+  for (const [number, entry] of entries.entries()) {
+    const names = groups.get(getValue(entry)) ?? []
+    groups.set(getValue(entry), names)
+    names.push(name(entry, number))
+  }
+  return [...groups]
 }

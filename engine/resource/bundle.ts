@@ -1,42 +1,72 @@
-import type { UploadEntry } from '../connection/connection.ts'
+import { isLink, type UploadEntry } from '../connection/connection.ts'
 import { countFittingEntries } from '../connection/upload.ts'
+import { countTreeEntries } from '../connection/upload-tree.ts'
 import type { Json } from '../report/events.ts'
 import type { Absent, AnyResource, Present } from './resource.ts'
 
-/** How many resources to consider for one upload, so that long lists take linear time. */
+/** How many resources to consider for one upload outside a folder, so that long lists take linear time. */
 export const lookAhead = 128
 
-/** Returns the state of a resource that needs a change; undefined if it needs none or is unknown. */
-type StateIfChanging = (resource: AnyResource) => Present<Json> | Absent | undefined
+/** What a list knows about its resources. */
+interface States {
+  /** Returns the state of a resource that needs a change and may be written early. */
+  toChange(resource: AnyResource): Present<Json> | Absent | undefined
+  /** Whether it is known to need no change. */
+  isInOrder(resource: AnyResource): boolean
+}
 
-/** A file or directory to write, and its resource. */
+/** A file, directory or link to write, and its resource. */
 export interface BundleEntry {
   readonly resource: AnyResource
   readonly entry: UploadEntry
 }
 
-/**
- * Returns the files and directories that can be written together with the first resource: those that follow it
- * directly and also need a change. Empty if the first resource is not a file or directory itself.
- */
-export function uploadGroupOf(
-  [first, ...later]: readonly AnyResource[],
-  stateOf: StateIfChanging,
-): readonly BundleEntry[] {
-  const own = first && entryOf(first, stateOf)
-  if (!own) return []
-  const end = later.findIndex(
-    ({ puts, attempt, around }) =>
-      puts === undefined || attempt !== first.attempt || around?.at(-1) !== first.around?.at(-1),
-  )
-  const bundle = (end < 0 ? later : later.slice(0, end)).flatMap(resource => {
-    const entry = entryOf(resource, stateOf)
-    return entry ? [{ resource, entry }] : []
-  })
-  return bundle.slice(0, Math.max(0, countFittingEntries([own, ...bundle.map(({ entry }) => entry)]) - 1))
+/** Returns the index after the last part of the folder that the resource at `index` is part of, or else `index`. */
+export function findFolderEnd(list: readonly AnyResource[], index: number): number {
+  const folder = list[index]?.folder
+  let end = index
+  while (folder !== undefined && list[end]?.folder === folder) end++
+  return end
 }
 
-function entryOf(resource: AnyResource, stateOf: StateIfChanging): UploadEntry | undefined {
-  const current = resource.puts && stateOf(resource)
+/**
+ * Returns what can be written together with the resource at `index`: the files and directories that follow it directly
+ * and also need a change. For a part of a folder, that is the rest of the folder. Empty if the resource is not a file or
+ * directory itself.
+ */
+export function uploadGroupOf(list: readonly AnyResource[], index: number, states: States): readonly BundleEntry[] {
+  const own = entryOf(list[index] as AnyResource, states)
+  if (!own || isLink(own)) return []
+  const nearby = takeFitting(own, listChanging(list, index, index + lookAhead, states), countFittingEntries)
+  const tree = takeFitting(own, listChanging(list, index, findFolderEnd(list, index), states), countTreeEntries)
+  return tree.length > nearby.length ? tree : nearby
+}
+
+function listChanging(list: readonly AnyResource[], index: number, end: number, states: States): BundleEntry[] {
+  const first = list[index] as AnyResource
+  const changing: BundleEntry[] = []
+  for (const resource of list.slice(index + 1, end)) {
+    if (resource.attempt !== first.attempt || resource.around?.at(-1) !== first.around?.at(-1)) break
+    const entry = entryOf(resource, states)
+    if (entry) changing.push({ resource, entry })
+    else if (!canBePassed(resource, states)) break
+  }
+  return changing
+}
+
+/** A directory that is not in order may be a link, through which the files after it would be written. */
+function canBePassed(resource: AnyResource, states: States): boolean {
+  if (resource.folder !== undefined) return states.isInOrder(resource)
+  return resource.puts !== undefined && (resource.kind !== 'directory' || states.isInOrder(resource))
+}
+
+const takeFitting = (
+  own: UploadEntry,
+  others: readonly BundleEntry[],
+  count: (entries: readonly UploadEntry[]) => number,
+): readonly BundleEntry[] => others.slice(0, Math.max(0, count([own, ...others.map(({ entry }) => entry)]) - 1))
+
+function entryOf(resource: AnyResource, states: States): UploadEntry | undefined {
+  const current = resource.puts && states.toChange(resource)
   return current && resource.puts?.(current)
 }

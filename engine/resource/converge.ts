@@ -1,24 +1,21 @@
-import type { UploadEntry } from '../connection/connection.ts'
 import { AndamioError } from '../errors.ts'
-import type { Change, Failure, Json, Outcome } from '../report/events.ts'
+import type { Change, Failure, FolderPart, Json, Outcome } from '../report/events.ts'
 import { runBatch, takeWhile } from './batch.ts'
-import { type BundleEntry, lookAhead, uploadGroupOf } from './bundle.ts'
+import { findFolderEnd, lookAhead, uploadGroupOf } from './bundle.ts'
 import { isRescuable, notConverged, stateUnknown } from './converge-errors.ts'
-import type { HostWriter } from './host.ts'
+import { type ListTarget, verifyAll } from './list-target.ts'
 import { keyOf, ProbeAges } from './probe-ages.ts'
-import type { Probeable } from './probe-runner.ts'
 import {
   type Absent,
   type Answer,
   type AnyResource,
-  type AroundHooks,
   isCondition,
   type Present,
   type Ref,
   remainingChanges,
   type WillChange,
 } from './resource.ts'
-import { hasUndetectedChange, needsStamp, sinceLastChange, stampPath, writeStamp } from './stamp.ts'
+import { hasUndetectedChange, Stamps, sinceLastChange, stampPath } from './stamp.ts'
 import { type AddTextDiffs, readTexts } from './text-diffs.ts'
 
 export interface ConvergeResult {
@@ -33,6 +30,7 @@ export interface ConvergeResult {
   /** The failure of a resource within an `attempt`, which does not fail the run. */
   readonly ignored?: Failure
   readonly warnings?: readonly string[] | undefined
+  readonly folder?: FolderPart
 }
 
 /** What `converge` needs from the enclosing list, including ways to probe again. */
@@ -136,28 +134,6 @@ function refusal(
 const attributeTo = (by: Ref | undefined, changes: readonly Change[]): { by?: string } =>
   by && changes.length > 0 ? { by: `${by.kind} ${by.id}` } : {}
 
-interface ListTarget {
-  readonly check: boolean
-  /** In check mode: whether its answer is predicted from the disk image. */
-  assumed?(resource: AnyResource): boolean
-  /** Probes resources again in one round trip. */
-  ask(resources: readonly AnyResource[]): Promise<ReadonlyMap<AnyResource, Answer<Json>>>
-  /** Returns a writer whose next upload also writes `bundle`. */
-  writerFor(resource: AnyResource, bundle: readonly UploadEntry[]): Promise<unknown>
-  /** Awaited before a resource is applied. True if another run may have changed something since the last answers. */
-  claim?(resource: AnyResource): Promise<boolean>
-  /** Asks for consent if these changes lose data. Throws if the user declines. */
-  readonly consent?: ((changes: readonly Change[]) => Promise<void>) | undefined
-  /** Reads texts in one round trip; set only if diffs are shown. */
-  readText?(asked: readonly Probeable[]): Promise<ReadonlyMap<Probeable, Answer<Json>>>
-  /** Receives the resources that `parent` has expanded to, and returns those to converge. */
-  onExpand?(parent: AnyResource, children: readonly AnyResource[]): readonly AnyResource[]
-  /** Resources that earlier plays of the run have changed on this target, or would change; this list adds its own. */
-  readonly changed: Set<string>
-  readonly signal?: AbortSignal
-  readonly surroundings?: AroundHooks
-}
-
 interface ListListener {
   onStart(resource: AnyResource): void
   onEnd(resource: AnyResource, verdict: ConvergeResult, seconds: number): void
@@ -199,8 +175,9 @@ class ListRun {
   readonly #unknown: Ref[] = []
   /** By key: the last changed resource that declares that it alters this one. */
   readonly #alteredBy = new Map<string, Ref>()
-  /** Keys of the resources that a `freshAfter` names. */
-  readonly #watched = new Set<string>()
+  readonly #stamps = new Stamps(resource => this.#target.writerFor(resource, []))
+  /** Resources that were written in a bundle, and stamped with it. */
+  readonly #bundled = new Set<AnyResource>()
   readonly #attempts = new Map<symbol, 'failed' | 'may fail'>()
   /** The resource at which the last attempt has failed. */
   #toRescue: AnyResource | undefined
@@ -244,7 +221,9 @@ class ListRun {
         await this.#followUp(resource, index, verdict)
         if (!resource.expand) reached.push(resource)
       }
-      this.#report(resource, verdict, (performance.now() - began) / 1000)
+      const path = resource.folder
+      const folder = path !== undefined && { folder: { path, isLast: this.#list[index + 1]?.folder !== path } }
+      this.#report(resource, { ...verdict, ...folder }, (performance.now() - began) / 1000)
     }
     // A fallback may have undone the first steps of its attempt.
     const lasting = reached.filter(resource => !this.#isSkipped(resource))
@@ -275,6 +254,7 @@ class ListRun {
   /** Adds resources to the list, and probes them in one round trip. */
   async #insert(index: number, resources: readonly AnyResource[]): Promise<void> {
     this.#list = [...this.#list.slice(0, index), ...resources, ...this.#list.slice(index)]
+    this.#stamps.watch(this.#list, resources)
     const answers = await this.#target.ask(resources)
     const explain = this.#target.readText && (await readTexts(answers, this.#target.readText))
     for (const [resource, answer] of answers) {
@@ -282,7 +262,6 @@ class ListRun {
       this.#latest.set(resource, answer)
       this.#ages.recordProbe(resource)
       if (explain) this.#addTextDiffs.set(resource, explain)
-      for (const ref of resource.watches ?? []) this.#watched.add(keyOf(ref))
     }
   }
 
@@ -315,7 +294,7 @@ class ListRun {
 
   async #convergeOne(resource: AnyResource, index: number): Promise<ConvergeResult> {
     const target = this.#target
-    let bundle: readonly BundleEntry[] = []
+    let companions: readonly AnyResource[] = []
     const verdict = await converge(resource, {
       check: target.check,
       consent: target.consent,
@@ -323,15 +302,25 @@ class ListRun {
       will: this.#will,
       initialAnswer: () => this.#start.get(resource) as Answer<Json>,
       currentAnswer: () => this.#currentAnswer(resource, index),
-      probeAgain: () => this.#probeAfterApply(index, [resource, ...bundle.map(companion => companion.resource)]),
+      probeAgain: async () => {
+        const bundled = companions.length > 0 ? [resource, ...companions] : []
+        await this.#stamps.write(bundled, index)
+        for (const member of bundled) this.#bundled.add(member)
+        return this.#probeAfterApply(index, [resource, ...companions])
+      },
       alteredBy: other => this.#alteredBy.get(keyOf(other)),
       writerFor: async () => {
         // The `before` of an `around` may have changed this host too.
         if (await target.surroundings?.prepareChange(resource)) await this.#refresh(this.#list.slice(index + 1))
-        bundle = uploadGroupOf(this.#list.slice(index, index + lookAhead), other => this.#stateToChange(other))
-        for (const companion of bundle) await target.claim?.(companion.resource)
+        const bundle = uploadGroupOf(this.#list, index, {
+          toChange: other => this.#stateToChange(other),
+          isInOrder: other => !this.#needsChange(other) && !this.#ages.isAffected(other),
+        })
+        companions = bundle.map(companion => companion.resource)
+        for (const companion of companions) await this.#claimEarly(companion)
+        this.#bundled.delete(resource)
         // Stamp before the change as well as after it, so that a run killed in between loses no restart.
-        if (this.#isStamped(resource, index)) await this.#stamp(resource)
+        await this.#stamps.write([resource, ...companions], index)
         const entries = bundle.map(({ entry }) => entry)
         return target.writerFor(resource, entries)
       },
@@ -391,21 +380,17 @@ class ListRun {
     changed.delete(keyOf(resource))
     changed.add(keyOf(resource))
     for (const ref of resource.alters ?? []) this.#alteredBy.set(keyOf(ref), resource)
-    if (!this.#isStamped(resource, index)) return
+    if (!this.#stamps.isNeeded(resource, index)) return
     changed.add(keyOf({ kind: 'file', id: stampPath(resource) }))
     if (check) return
-    await this.#stamp(resource)
+    if (!this.#bundled.has(resource)) await this.#stamps.write([resource], index)
     this.#ages.recordStamp(resource)
   }
 
-  /** Whether a `freshAfter` names the resource, or may do so once a later resource expands. */
-  #isStamped(resource: AnyResource, index: number): boolean {
-    if (resource.probe.of === 'api' || !needsStamp(resource)) return false
-    return this.#watched.has(keyOf(resource)) || this.#list.findLastIndex(({ expand }) => expand) > index
-  }
-
-  async #stamp(resource: AnyResource): Promise<void> {
-    await writeStamp((await this.#target.writerFor(resource, [])) as HostWriter, resource)
+  /** One that was in order at the start is reported with what differs now, as if it were written in its turn. */
+  async #claimEarly(companion: AnyResource): Promise<void> {
+    await this.#target.claim?.(companion)
+    if (!this.#hasDiffered(companion)) this.#start.set(companion, this.#answerOf(companion))
   }
 
   async #currentAnswer(resource: AnyResource, index: number): Promise<Answer<Json>> {
@@ -428,12 +413,12 @@ class ListRun {
   }
 
   /**
-   * Later resources to probe in advance, which saves their round trips. One that is far ahead, or depends on a large
-   * folder, waits for its turn: probing it after every upload would take quadratic time.
+   * Later resources to probe in advance, which saves their round trips. One that is far ahead and not of the same folder,
+   * or depends on a large folder, waits for its turn: probing it after every upload would take quadratic time.
    */
   #affectedAfter(index: number): readonly AnyResource[] {
     return this.#list
-      .slice(index + 1, index + 2 * lookAhead)
+      .slice(index + 1, Math.max(index + 2 * lookAhead, findFolderEnd(this.#list, index)))
       .filter(other => (other.after?.length ?? 0) <= lookAhead && this.#ages.isAffected(other))
   }
 
@@ -458,38 +443,14 @@ class ListRun {
     return answer.is === 'unknown' || differs(resource, answer)
   }
 
-  /**
-   * Also checks the answer from the play's start. Otherwise a resource that changed since then would be written early
-   * and then reported as ok.
-   */
+  #hasDiffered(resource: AnyResource): boolean {
+    const before = this.#start.get(resource) as Answer<Json>
+    return before.is !== 'unknown' && differs(resource, before)
+  }
+
   #stateToChange(resource: AnyResource): Present<Json> | Absent | undefined {
-    const [before, now] = [this.#start.get(resource) as Answer<Json>, this.#answerOf(resource)]
-    if (before.is === 'unknown' || now.is === 'unknown' || !differs(resource, before)) return undefined
+    const now = this.#answerOf(resource)
+    if (now.is === 'unknown' || (resource.folder === undefined && !this.#hasDiffered(resource))) return undefined
     return differs(resource, now) && !this.#ages.isAffected(resource) ? now : undefined
   }
-}
-
-/** Probes everything once more after the last apply, to detect resources that were broken by later ones. */
-async function verifyAll(list: readonly AnyResource[], target: ListTarget): Promise<void> {
-  const differing = await findDiffs(list, target)
-  for (const [resource, { answer, changes }] of differing) {
-    if (!resource.waits) continue
-    await target.consent?.(changes)
-    await resource.apply((await target.writerFor(resource, [])) as never, answer)
-  }
-  const stillDiffering = [...differing.keys()].some(({ waits }) => waits) ? await findDiffs(list, target) : differing
-  for (const [resource, { changes }] of stillDiffering) throw notConverged(resource, changes)
-}
-
-type Diff = { readonly answer: Present<Json> | Absent; readonly changes: readonly Change[] }
-
-/** Returns the resources that still differ from their desired state. */
-async function findDiffs(list: readonly AnyResource[], target: ListTarget): Promise<ReadonlyMap<AnyResource, Diff>> {
-  const differing = new Map<AnyResource, Diff>()
-  for (const [resource, answer] of await target.ask(list)) {
-    if (answer.is === 'unknown') throw stateUnknown(resource, answer.why)
-    const changes = remainingChanges(resource, answer)
-    if (changes.length > 0) differing.set(resource, { answer, changes })
-  }
-  return differing
 }

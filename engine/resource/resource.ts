@@ -63,6 +63,8 @@ interface Declaration {
   readonly creates?: string
   /** It keeps the previous version of its path as `PATH~`. */
   readonly hasBackup?: true
+  /** The path of the `folder` that it is part of. Its parts are uploaded together, and reported as one line. */
+  readonly folder?: string
   /** Whether it removes this path, unless it knows of a resource that declares it. */
   prunes?(path: string): boolean
   /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */
@@ -217,6 +219,8 @@ export interface TextPart {
   readonly before: string | null | HostProbe<TextState>
   /** Desired text. Neither a secret nor the text that it replaces is ever shown. */
   readonly after: Eventual<string | Uint8Array | Secret>
+  /** The size of a desired text that is too large to show. `after` is then empty. */
+  readonly size?: number
 }
 
 /** A text, or why it cannot be shown: `binary`, `too large (1.2 MB)`. */

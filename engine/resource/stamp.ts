@@ -33,7 +33,7 @@ export function stampPath({ kind, id }: Ref): string {
  * A file with declared content needs no stamp: its own checksum changes. A link or a removal has no checksum that would
  * show its change.
  */
-export const needsStamp = (ref: Ref): boolean => ref.kind !== 'file' || ('diff' in ref && !('texts' in ref))
+const needsStamp = (ref: Ref): boolean => ref.kind !== 'file' || ('diff' in ref && !('texts' in ref))
 
 /** Paths on the host whose checksums change with these resources. */
 export const inputsOf = (refs: readonly Ref[]): readonly string[] =>
@@ -42,9 +42,39 @@ export const inputsOf = (refs: readonly Ref[]): readonly string[] =>
 /** The time limit of a probe that hashes these inputs, which may be a whole folder. */
 export const secondsToHash = (inputs: readonly string[]): number => 10 + Math.floor(inputs.length / 20)
 
-export async function writeStamp(on: HostWriter, ref: Ref): Promise<void> {
-  const script = sh`mkdir -p -- ${folder}; cat /proc/sys/kernel/random/uuid >${stampPath(ref)}`
-  await on.run(script, { what: `record the change of ${ref.kind} ${ref.id}` })
+/** Writes the stamps of one list. */
+export class Stamps {
+  readonly #writerFor: (resource: AnyResource) => Promise<unknown>
+  /** Keys of the resources that a `freshAfter` names. */
+  readonly #watched = new Set<string>()
+  #lastExpanding = -1
+
+  constructor(writerFor: (resource: AnyResource) => Promise<unknown>) {
+    this.#writerFor = writerFor
+  }
+
+  /** Called whenever the list has grown. */
+  watch(list: readonly AnyResource[], added: readonly AnyResource[]): void {
+    for (const { watches = [] } of added) for (const ref of watches) this.#watched.add(keyOf(ref))
+    this.#lastExpanding = list.findLastIndex(({ expand }) => expand)
+  }
+
+  /** Whether a `freshAfter` names the resource at `index`, or may do so once a later resource expands. */
+  isNeeded(resource: AnyResource, index: number): boolean {
+    if (resource.probe.of === 'api' || !needsStamp(resource)) return false
+    return this.#watched.has(keyOf(resource)) || this.#lastExpanding > index
+  }
+
+  /** Stamps those that need it, in one round trip. */
+  async write(resources: readonly AnyResource[], index: number): Promise<void> {
+    const stamped = resources.filter(resource => this.isNeeded(resource, index))
+    const [first] = stamped
+    if (!first) return
+    const script = sh`mkdir -p -- ${folder}; stamp=$(cat /proc/sys/kernel/random/uuid)
+for path in ${stamped.map(stampPath)}; do echo "$stamp" >"$path"; done`
+    const on = (await this.#writerFor(first)) as HostWriter
+    await on.run(script, { what: `record the change of ${first.kind} ${first.id}` })
+  }
 }
 
 /** Leaves out the changes that a resource with `freshAfter` has acted on already, in an earlier play of the run. */

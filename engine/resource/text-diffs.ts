@@ -53,14 +53,14 @@ function toRead(resource: AnyResource, answer: Answer<Json>): readonly Probeable
 }
 
 function difference(
-  { name, before, after }: TextPart,
+  { name, before, after, size }: TextPart,
   read: Answer<TextState> | undefined,
   unifiedDiff: Compare,
 ): Pick<Change, 'text' | 'noText'> {
   const desired = known(after)
   if (desired === undefined) return { noText: `${(after as Late<unknown>).what} is known after create` }
   if (desired instanceof Secret) return { noText: 'a secret' }
-  const [oldText, newText] = [textBefore(before, read), toDisplayText(Buffer.from(desired))]
+  const [oldText, newText] = [textBefore(before, read), toDisplayText(Buffer.from(desired), size)]
   if ('hidden' in oldText) return { noText: oldText.hidden }
   if ('hidden' in newText) return { noText: newText.hidden }
   const text = unifiedDiff(name, oldText.text, newText.text)

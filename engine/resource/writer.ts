@@ -5,12 +5,21 @@ import {
   type Connection,
   type ExecOptions,
   type ExecResult,
+  isLink,
   type UploadDirectory,
   type UploadEntry,
   type UploadFile,
 } from '../connection/connection.ts'
 import { lastLines } from '../connection/failures.ts'
-import { countFittingEntries, makeDirectories, sendAndRun, sendEntries, uploadFailed } from '../connection/upload.ts'
+import {
+  countFittingEntries,
+  makeDirectories,
+  sendAndRun,
+  sendEntries,
+  type UploadGuard,
+  uploadFailed,
+} from '../connection/upload.ts'
+import { sendTree } from '../connection/upload-tree.ts'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { Emit, Failure } from '../report/events.ts'
 import { fitsInArgument, quote } from '../shell/quote.ts'
@@ -141,11 +150,41 @@ export class HostWriterOverSsh implements HostWriter {
    */
   async #putBundle(first: UploadEntry): Promise<boolean> {
     const { bundle = [] } = this.#parts
-    return bundle.length > 0 && (await this.#send([first, ...bundle])).code === 0
+    if (bundle.length === 0) return false
+    const entries = [first, ...bundle] as const
+    if (countFittingEntries(entries) === entries.length) return (await this.#send(entries)).code === 0
+    const { code } = await this.#guarded(script => sendTree(this.#parts.connection, entries, this.#uploadGuard(script)))
+    return code === 0 || (await this.#putInParts(entries.filter(entry => !isLink(entry)))) > 0
+  }
+
+  /**
+   * For a tree that the host could not take at once. A part that fails is repeated entry by entry. Returns how many
+   * entries were written before the first that fails.
+   */
+  async #putInParts(entries: readonly UploadEntry[]): Promise<number> {
+    let [written, limit] = [0, entries.length]
+    while (written < entries.length && !this.signal.aborted) {
+      const next = entries.slice(written, written + limit)
+      const count = Math.max(1, countFittingEntries(next))
+      const { code } = await this.#send([next[0] as UploadEntry, ...next.slice(1, count)])
+      if (code === 0) written += count
+      else if (count > 1) limit = 1
+      else break
+    }
+    return written
   }
 
   #send(entries: readonly [UploadEntry, ...UploadEntry[]]): Promise<ExecResult> {
-    return this.#guarded(script => sendEntries(this.#parts.connection, entries, { script, seconds: lockTrySeconds }))
+    return this.#guarded(script => sendEntries(this.#parts.connection, entries, this.#uploadGuard(script)))
+  }
+
+  #uploadGuard(script: string): UploadGuard {
+    return { script, seconds: lockTrySeconds, renew: () => this.#guard() }
+  }
+
+  async #guard(): Promise<string> {
+    const permit = await this.#parts.permission?.permit()
+    return guard(permit && { token: permit.token, until: Math.floor(permit.until + this.#uptimeAhead) })
   }
 
   /** Repeats the attempt until the host's guard accepts it. A refused attempt has changed nothing. */
@@ -153,10 +192,7 @@ export class HostWriterOverSsh implements HostWriter {
     const { permission } = this.#parts
     const began = performance.now()
     for (let lateAttempts = 0; ; ) {
-      const permit = await permission?.permit()
-      const result = await attempt(
-        guard(permit && { token: permit.token, until: Math.floor(permit.until + this.#uptimeAhead) }),
-      )
+      const result = await attempt(await this.#guard())
       const refusal = result.code === 0 ? undefined : readRefusal(result.stderr)
       if (!refusal) return result
       if (refusal.is === 'locked') {

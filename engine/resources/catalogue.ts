@@ -165,6 +165,7 @@ const checks: { readonly [N in Name]?: Spec } = {
   firewall: spec('firewall', 0, { allow: refuseBadRule, deny: refuseBadRule }, ['allow']),
   folder: spec('folder', 0, {
     preserve: 'boolean',
+    follow: 'boolean',
     path: 'string',
     from: 'any',
     owner: 'string|number',

@@ -1,4 +1,4 @@
-import type { UploadFile } from '../connection/connection.ts'
+import type { UploadFile, UploadSource } from '../connection/connection.ts'
 import type { Change, Failure } from '../report/events.ts'
 import type { HostWriter } from '../resource/host.ts'
 import type { HostProbe } from '../resource/probe.ts'
@@ -25,8 +25,8 @@ import { findMissingPrerequisite } from './prerequisites.ts'
 export interface FilePart {
   readonly path: string
   readonly content: Content
-  /** The checksum of content that is not kept in memory, and is no secret. */
-  readonly sha256?: string
+  /** For content that is not kept in memory, and is no secret. */
+  readonly source?: UploadSource
   readonly mode: string
   /** `user:group`. */
   readonly owner: string
@@ -34,7 +34,7 @@ export interface FilePart {
   readonly hasSecret?: boolean
 }
 
-export const holdsSecret = (part: FilePart): boolean => part.hasSecret || (!part.sha256 && isSecret(part.content))
+export const holdsSecret = (part: FilePart): boolean => part.hasSecret || (!part.source && isSecret(part.content))
 
 export const rootFile = (path: string, content: Content, mode = '0644'): FilePart => ({
   path,
@@ -45,6 +45,7 @@ export const rootFile = (path: string, content: Content, mode = '0644'): FilePar
 
 /** Returns the current owner in the notation of the desired one: numeric where `desired` is numeric. */
 export function formatOwnerLike(desired: string, found: PathState): string {
+  if (desired === found.names && !/(^|:)\d/.test(desired)) return desired
   const [names, ids] = [found.names.split(':'), found.ids.split(':')]
   return desired
     .split(':')
@@ -61,7 +62,16 @@ export const attributesOf = (found: PathState, owner: string) => ({
 
 /** Returns changes of content, mode and owner, and of the type if the path is not a file. */
 export function fileChanges(part: FilePart, found: PathState | null): readonly Change[] {
-  const desired = { content: part.sha256 ?? digest(part.content), mode: part.mode, owner: part.owner }
+  const content = part.source ? `sha256:${part.source.sha256}` : digest(part.content)
+  const desired = { content, mode: part.mode, owner: part.owner }
+  // The usual case, which a large folder meets tens of thousands of times.
+  if (
+    found &&
+    found.sha256 === content &&
+    found.mode === part.mode &&
+    formatOwnerLike(part.owner, found) === part.owner
+  )
+    return []
   const changes =
     found && found.type !== 'file'
       ? compare({ type: 'file', ...desired }, { type: found.type })
@@ -85,9 +95,9 @@ export function partChanges(name: string, part: FilePart, found: PathState | nul
 /** Converts the file to an upload. */
 export const uploadOf = (part: FilePart): UploadFile => ({
   path: part.path,
-  // On demand: most uploads are only considered for a bundle, and the content may be on the disk.
+  // On demand: most uploads are only considered for a bundle.
   get content() {
-    return bytes(part.content)
+    return part.source ?? bytes(part.content)
   },
   mode: part.mode,
   owner: part.owner,
@@ -104,12 +114,15 @@ export const withFile = (part: FilePart | undefined, found: PathState | null): {
 /** Describes a file's text as one attribute of its resource. */
 export function partText(
   attribute: string,
-  part: Pick<FilePart, 'path' | 'content'>,
+  part: Pick<FilePart, 'path' | 'content' | 'source'>,
   found: PathState | null,
   showPrivate = false,
 ): TextPart {
   const before = found?.type === 'file' ? fileTextProbe(part.path, showPrivate) : null
-  return { attribute, name: part.path, before, after: found?.secret ? earlierSecret : part.content }
+  const common = { attribute, name: part.path, before }
+  if (found?.secret) return { ...common, after: earlierSecret }
+  const size = part.source?.size ?? 0
+  return size > maxDiffBytes ? { ...common, after: '', size } : { ...common, after: part.content }
 }
 
 const earlierSecret = new Secret('')
@@ -162,7 +175,7 @@ export function findTypeConflict(
     message: `${path} must be a ${desired}, but is a ${actual}`,
     next:
       found.type === 'symlink'
-        ? `It points to ${found.target}. Use that as the path, or pass follow: true to directory().`
+        ? `It points to ${found.target}. Use that as the path, or pass follow: true to directory() or folder().`
         : 'Check its content; if it is not needed, remove it and run again.',
   }
 }

@@ -140,7 +140,7 @@ export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<
     },
     texts: current => [partText('content', part, stateOf(current), options.showDiff)],
     puts: current => {
-      const isKnown = part.sha256 !== undefined || known(part.content) !== undefined
+      const isKnown = part.source !== undefined || known(part.content) !== undefined
       return isPlain && isKnown && stateOf(current)?.type !== 'directory' && !hasObstacle(path, current)
         ? uploadOf(part)
         : undefined

@@ -13,7 +13,7 @@ import {
   type Ref,
   type Resource,
 } from '../resource/resource.ts'
-import { sh } from '../shell/sh.ts'
+import { raw, sh } from '../shell/sh.ts'
 import { stateOf } from './file-part.ts'
 import { covers, malformedAdvice, type Pattern, withParents } from './folder-patterns.ts'
 import { type PathState, unescapeMount } from './path-state.ts'
@@ -31,9 +31,13 @@ interface Folder {
   /** The kind of each resource that copies a path of the source, by name. */
   readonly source: ReadonlyMap<string, string>
   readonly patterns: readonly Pattern[]
+  /** `path` may be a link to the directory. */
+  readonly follow: boolean
 }
 
 interface Listing {
+  /** The folder's path without links. */
+  readonly real: string
   /** The type of each entry on the host by name, as `find` prints it: `f`, `d`, `l`. */
   readonly types: ReadonlyMap<string, string>
   readonly mounts: readonly string[]
@@ -46,6 +50,8 @@ type Removals = {
   readonly kept: string | null
   /** A malformed pattern that matches nothing, so what it should keep is unknown. */
   readonly malformed: string | null
+  /** The top-level directory that the folder is a link to. */
+  readonly topLevel?: string
 }
 
 /** The probes of the directories that `folder` copies. One that a role declares itself keeps its content. */
@@ -60,18 +66,17 @@ export const pathsOf = ({ id, creates, hasBackup }: AnyResource): readonly strin
  * reverse, must go before the copies. All else goes after them, because the old version may still be using it.
  */
 export function withPruning(
-  path: string,
+  { path, patterns, follow }: Omit<Folder, 'source'>,
   copies: readonly Resource<PathState>[],
-  patterns: readonly Pattern[],
 ): AnyResource[] {
   if (dirname(path) === '/') throw new TypeError(`folder: ${path} is a top-level directory, which is never pruned`)
   const [top, content] = [copies.slice(0, 1), copies.slice(1)]
   const nameOf = (other: string) => other.slice(path.length + 1)
   const source = new Map(content.map(({ id, kind }) => [toBytes(nameOf(id)), kind]))
   // An earlier package or command may add files, but hardly a conflict.
-  const conflicts = { ...removal({ path, source, patterns }, 'conflicts'), unsure: () => undefined }
+  const conflicts = { ...removal({ path, source, patterns, follow }, 'conflicts'), unsure: () => undefined }
   const extras: Resource<Removals> = {
-    ...removal({ path, source, patterns }, 'extras'),
+    ...removal({ path, source, patterns, follow }, 'extras'),
     prunes: other =>
       other !== path &&
       isWithin(other, path) &&
@@ -123,6 +128,7 @@ function removal(folder: Folder, part: Part): Resource<Removals> {
   })
   return {
     kind: 'folder-pruned',
+    folder: path,
     id: part === 'extras' ? path : `${path} (replaced paths)`,
     probe: probeFor(),
     probeFor,
@@ -141,10 +147,10 @@ cd ${path}; echo "$list" | base64 -d | xargs -0r rm -df --`
 }
 
 /** Prints the entries, each after its type; then the folder's real path, and all mount points. */
-function listScript({ path, patterns }: Folder): string {
+function listScript({ path, patterns, follow }: Folder): string {
   // A kept folder may be huge, so its content is not listed.
   const skips = patterns.flatMap(({ forFind }) => ['-path', forFind, '-prune', '-o'])
-  return sh`[ -d ${path} ] && [ ! -L ${path} ] || exit 0
+  return sh`[ -d ${path} ] && ${raw(follow ? 'true' : sh`[ ! -L ${path} ]`)} || exit 0
 cd ${path} || exit
 { find . -mindepth 1 -xdev -printf '%y%P\0' '(' ${skips} -true ')' && printf end; } | base64 -w 0
 echo; pwd -P; cut -d ' ' -f 5 /proc/self/mountinfo`
@@ -155,12 +161,13 @@ function parseListing(path: string, output: string): Listing {
   const entries = Buffer.from(listing, 'base64').toString('latin1').split('\0')
   if (entries.pop() !== 'end') throw new Error(`${path} could not be listed completely`)
   return {
+    real,
     types: new Map(entries.map(entry => [entry.slice(1), entry.charAt(0)])),
     mounts: namesBelow(real, mounts.map(unescapeMount)),
   }
 }
 
-function findRemovals(folder: Folder, part: Part, { types, mounts }: Listing, declarer?: Declarer): Removals {
+function findRemovals(folder: Folder, part: Part, { real, types, mounts }: Listing, declarer?: Declarer): Removals {
   const { source, patterns } = folder
   const all = [...types.keys()]
   const conflicts = new Set(all.filter(name => isConflict(source.get(name), types.get(name))))
@@ -170,26 +177,28 @@ function findRemovals(folder: Folder, part: Part, { types, mounts }: Listing, de
     .sort()
     .reverse()
   const matched = new Set(candidates.filter(name => covers(patterns, toText(name))))
-  const declared = matched.size < candidates.length ? listDeclared(folder, declarer) : []
+  const declared = matched.size < candidates.length ? listDeclared(folder, real, declarer) : []
   const kept = new Set([...matched, ...mounts, ...declared])
   const isUnused = ({ matches }: Pattern) => !all.some(name => matches(toText(name)))
   const malformed = patterns.find(pattern => pattern.isMalformed && isUnused(pattern))?.text ?? null
+  const blockers = { malformed, ...(folder.follow && dirname(real) === '/' && { topLevel: real }) }
   if (part === 'conflicts')
-    return { names: candidates, kept: candidates.find(name => isBelowAny(name, kept)) ?? null, malformed }
+    return { names: candidates, kept: candidates.find(name => isBelowAny(name, kept)) ?? null, ...blockers }
   const parents = new Set([...kept].flatMap(withParents))
-  return { names: candidates.filter(name => !parents.has(name) && !isBelowAny(name, kept)), kept: null, malformed }
+  return { names: candidates.filter(name => !parents.has(name) && !isBelowAny(name, kept)), kept: null, ...blockers }
 }
 
 /** A name counts as below itself. */
 const isBelowAny = (name: string, tops: ReadonlySet<string>): boolean => withParents(name).some(top => tops.has(top))
 
 /** The names that the playbook's other resources declare. Slow. */
-function listDeclared({ path, source }: Folder, declarer: Declarer | undefined): readonly string[] {
+function listDeclared({ path, source }: Folder, real: string, declarer: Declarer | undefined): readonly string[] {
   const isCopy = ({ id, kind, probe, hasBackup }: AnyResource) =>
     namesBelow(path, [id]).some(name => source.has(name)) &&
     (kind === 'file' ? !hasBackup : copiedDirectories.has(probe))
   const declared = declarer?.listAll().map(({ resource }) => resource) ?? []
-  return namesBelow(path, declared.filter(resource => !isCopy(resource)).flatMap(pathsOf))
+  const paths = declared.filter(resource => !isCopy(resource)).flatMap(pathsOf)
+  return [...new Set([path, real])].flatMap(top => namesBelow(top, paths))
 }
 
 function findBlocker(path: string, removals: Removals | null): Failure | undefined {
@@ -198,6 +207,12 @@ function findBlocker(path: string, removals: Removals | null): Failure | undefin
       code: 'playbook-invalid',
       message: `Nothing in ${path} is removed, because the pattern ${removals.malformed} of keep is malformed`,
       next: malformedAdvice,
+    }
+  if (removals?.topLevel)
+    return {
+      code: 'playbook-invalid',
+      message: `${path} leads to the top-level directory ${removals.topLevel}, which is never pruned`,
+      next: 'Check the link on the host, or leave out prune.',
     }
   if (!removals?.kept) return undefined
   return {

@@ -1,20 +1,21 @@
-import { createHash } from 'node:crypto'
-import { closeSync, openSync, readdirSync, readFileSync, readlinkSync, readSync, statSync } from 'node:fs'
+import { lstatSync, readdirSync, readlinkSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { bytesOf, type UploadSource } from '../connection/connection.ts'
 import { keepHeapSmall } from '../process/heap.mjs'
 import type { Resource } from '../resource/resource.ts'
 import { addRoleWarning } from './call-site.ts'
-import { directory, symlink } from './directory.ts'
-import { fileOf, pathProbe } from './file.ts'
-import type { FilePart } from './file-part.ts'
+import { type DirectoryOptions, directory, symlink } from './directory.ts'
+import { fileOf, hasObstacle } from './file.ts'
+import { type FilePart, stateOf } from './file-part.ts'
 import { covers, malformedAdvice, type Pattern, parsePattern } from './folder-patterns.ts'
 import { copiedDirectories, withPruning } from './folder-pruned.ts'
-import { adaptToHost, type PreserveOption } from './host-defaults.ts'
+import { adaptToHost, type FollowOption, type PreserveOption } from './host-defaults.ts'
+import { readLocalFile } from './local-file.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import type { PathState } from './path-state.ts'
 
-export interface FolderOptions extends PreserveOption {
+export interface FolderOptions extends PreserveOption, FollowOption {
   /** Path on the host. */
   readonly path: string
   /** The local folder: `new URL('./site/', import.meta.url)`, or a path relative to the working directory. */
@@ -43,18 +44,18 @@ export interface FolderOptions extends PreserveOption {
 /** A folder with only these is empty, like `dist` in a fresh clone. */
 const placeholders = new Set(['.gitkeep', '.keep', '.gitignore', '.DS_Store'])
 
-/** One fragment hashes all files of a play, with the longest timeout of its probes. */
-const timeoutSeconds = 300
+/** The time limit of a probe that hashes a folder, even on a slow disk. */
+const secondsToRead = (bytes: number): number => 300 + Math.floor(bytes / 10_000_000)
 
 /**
  * Copies a local folder with its content, as a list of resources: `...folder({ path, from })`. Other files in the
- * host's directory stay, unless `prune` is set. Each file is in memory while it is sent: use `download` for large ones.
+ * host's directory stay, unless `prune` is set. `follow` applies to `path` itself, not to links within it.
  */
 export function folder({ prune = false, keep = [], exclude = [], ...options }: FolderOptions): Resource<PathState>[] {
   const nameOf = (path: string) => path.slice(options.path.length + 1)
   const excluded = exclude.map(text => parsePattern('exclude', text))
   const skipped: string[] = []
-  const copies = copyTree(options, path => {
+  const copies = copyFolder(options, path => {
     const isExcluded = excluded.some(({ matches }) => matches(nameOf(path)))
     if (isExcluded) skipped.push(nameOf(path))
     return isExcluded
@@ -75,7 +76,8 @@ export function folder({ prune = false, keep = [], exclude = [], ...options }: F
   const kept = keep.map(text => parsePattern('keep', text))
   const overwritten = files.filter(name => covers(kept, name))
   if (overwritten.length > 0) addRoleWarning(describeOverwritten(options.path, overwritten))
-  return withPruning(options.path, copies, [...kept, ...excluded.map(pattern => ({ ...pattern, isMalformed: false }))])
+  const patterns = [...kept, ...excluded.map(pattern => ({ ...pattern, isMalformed: false }))]
+  return withPruning({ path: options.path, patterns, follow: options.follow ?? false }, copies)
 }
 
 /** One that has matched as it is written is a name, such as `{id}.js`. */
@@ -89,74 +91,105 @@ function describeOverwritten(path: string, names: readonly string[]): string {
   return `the local folder overwrites ${list} in ${path}: keep only prevents removal. To leave the host's version alone, use exclude.`
 }
 
-function copyTree(options: FolderOptions, isExcluded: (remotePath: string) => boolean): Resource<PathState>[] {
-  const { from, fileMode, mode, ...shared } = options
-  const { path, owner = 'root' } = shared
-  const source = from instanceof URL ? fileURLToPath(from) : from
-  const entries = readdirSync(source, { withFileTypes: true })
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .map(entry => ({ entry, localPath: join(source, entry.name), remotePath: posix.join(path, entry.name) }))
-    .filter(({ remotePath }) => !isExcluded(remotePath))
-  const files = entries.flatMap(({ entry, localPath, remotePath }) => {
-    if (entry.isDirectory()) return []
-    if (entry.isSymbolicLink()) return [symlink({ path: remotePath, target: readlinkSync(localPath) })]
-    if (!entry.isFile())
-      throw new TypeError(`${localPath} is neither a file, a folder nor a link, so it cannot be copied`)
-    const isExecutable = (statSync(localPath).mode & 0o100) !== 0
-    const checksum = hashFile(localPath)
+type Copy = Resource<PathState>
+
+/** Returns the top directory first. The files of one directory follow it, before its subdirectories. */
+function copyFolder(options: FolderOptions, isExcluded: (remotePath: string) => boolean): Copy[] {
+  const { from, fileMode, mode, follow = false, ...shared } = options
+  const copies: Copy[] = []
+  let bytes = 0
+
+  function addFile(localPath: string, path: string): void {
+    const source = readLocalFile(localPath)
+    bytes += source.size
     if (++filesRead === manyFiles) keepHeapSmall()
-    return adaptToHost(
-      { ...shared, path: checkPath(remotePath), ...(fileMode !== undefined && { mode: fileMode }) },
-      adapted => {
-        const { mode = isExecutable ? '0755' : '0644', owner = 'root' } = adapted
-        return fileOf(new LocalFile(localPath, checksum, remotePath, checkMode(mode), ownerPair(owner)), adapted)
-      },
+    const declared = { ...shared, path, ...(fileMode !== undefined && { mode: fileMode }) }
+    copies.push(
+      adaptToHost(declared, adapted => {
+        const { mode = source.isExecutable ? '0755' : '0644', owner = 'root' } = adapted
+        return fileOf(new FolderFile(source, path, checkMode(mode), ownerPair(owner)), adapted)
+      }),
     )
-  })
-  const folders = entries.flatMap(({ entry, localPath, remotePath }) =>
-    entry.isDirectory() ? copyTree({ ...options, path: remotePath, from: localPath }, isExcluded) : [],
-  )
-  const top = directory({ ...shared, ...(mode !== undefined && { mode }) })
-  const probe = { ...pathProbe(path, ownerPair(owner)), timeoutSeconds }
-  copiedDirectories.add(probe)
-  // Files of one directory follow each other, so that they are sent together.
-  return [{ ...top, probe }, ...files, ...folders]
+  }
+
+  function addDirectory(source: string, path: string): void {
+    const entries = readdirSync(source, { withFileTypes: true })
+      .sort((a, b) => (a.name < b.name ? -1 : 1))
+      .map(entry => ({ entry, localPath: join(source, entry.name), remotePath: `${path}/${entry.name}` }))
+      .filter(({ remotePath }) => !isExcluded(remotePath))
+    copies.push(copyDirectory({ ...shared, path, ...(mode !== undefined && { mode }) }, path === shared.path, follow))
+    for (const { entry, localPath, remotePath } of entries) {
+      checkFileName(localPath, entry.name)
+      if (entry.isFile()) addFile(localPath, checkPath(remotePath))
+      else if (entry.isSymbolicLink()) copies.push(copyLink(remotePath, readlinkSync(localPath)))
+      else if (!entry.isDirectory())
+        throw new TypeError(`${localPath} is neither a file, a folder nor a link, so it cannot be copied`)
+    }
+    for (const { entry, localPath, remotePath } of entries) if (entry.isDirectory()) addDirectory(localPath, remotePath)
+  }
+
+  addDirectory(from instanceof URL ? fileURLToPath(from) : from, shared.path)
+  // One fragment hashes all files of a play, with the longest timeout of its probes.
+  const [limit, part] = [{ timeoutSeconds: secondsToRead(bytes) }, { folder: shared.path }]
+  for (const copy of copies) Object.assign(Object.assign(copy, part).probe, limit)
+  return copies
 }
+
+/** Probes, and the records of what a unit has read, have one path in each line. */
+function checkFileName(localPath: string, name: string): void {
+  const hasControls = /[\0-\x1f\x7f]/.test(name)
+  if (!hasControls && (!name.includes('\uFFFD') || lstatSync(localPath, { throwIfNoEntry: false }))) return
+  const reason = hasControls ? 'has a line break or another control character' : 'is not valid UTF-8'
+  const error = new TypeError(`folder: ${JSON.stringify(localPath)} cannot be copied, because its name ${reason}`)
+  throw Object.assign(error, { next: 'Rename it, or leave it out with a pattern in the option exclude.' })
+}
+
+function copyDirectory(options: DirectoryOptions, isTop: boolean, follow: boolean): Copy {
+  const copy = directory({ ...options, follow: isTop && follow })
+  copiedDirectories.add(copy.probe)
+  if (isTop)
+    return {
+      ...copy,
+      puts(current) {
+        // The target of a link is outside the tree of the other parts, so it is written alone.
+        return stateOf(current)?.resolved ? undefined : copy.puts?.call(this, current)
+      },
+    }
+  return {
+    ...copy,
+    refuse(current, will) {
+      const [failure, target] = [copy.refuse?.(current, will), stateOf(current)?.target]
+      if (!failure || target === undefined) return failure
+      const next = `It points to ${target}, and links within a folder are not followed. Remove it on the host, or name it in the option exclude.`
+      return { ...failure, next }
+    },
+  }
+}
+
+/** The upload of a tree cannot replace a link atomically, so it only creates new ones. */
+const copyLink = (path: string, target: string): Copy => ({
+  ...symlink({ path, target }),
+  puts: current => (current.is === 'absent' && !hasObstacle(path, current) ? { path, target } : undefined),
+})
 
 /** With this many files, memory use peaks before the run would switch to a small heap. */
 const manyFiles = 500
 let filesRead = 0
 
-/** Keeps only the checksum in memory, and reads the content again when it is sent. */
-class LocalFile implements FilePart {
+class FolderFile implements FilePart {
+  readonly source: UploadSource
   readonly path: string
   readonly mode: string
   readonly owner: string
-  readonly sha256: string
-  readonly #source: string
 
-  constructor(source: string, sha256: string, path: string, mode: string, owner: string) {
+  constructor(source: UploadSource, path: string, mode: string, owner: string) {
+    this.source = source
     this.path = path
     this.mode = mode
     this.owner = owner
-    this.sha256 = sha256
-    this.#source = source
   }
 
-  get content(): Buffer {
-    return readFileSync(this.#source)
-  }
-}
-
-const buffer = Buffer.allocUnsafe(64 * 1024)
-
-function hashFile(path: string): string {
-  const [hash, descriptor] = [createHash('sha256'), openSync(path, 'r')]
-  try {
-    for (let length = readSync(descriptor, buffer); length > 0; length = readSync(descriptor, buffer))
-      hash.update(buffer.subarray(0, length))
-    return `sha256:${hash.digest('hex')}`
-  } finally {
-    closeSync(descriptor)
+  get content(): Uint8Array {
+    return bytesOf(this.source)
   }
 }

@@ -43,10 +43,11 @@ export function adaptToHost<O extends Options, S extends Json>(
     },
     apply: (on, current) => adapt(current).apply(on, current),
     ...(declared.puts && {
-      puts: current =>
-        findLinkBlocker(options, current) || current.lacks?.some(lack => isImpliedGroup(options, lack))
-          ? undefined
-          : adapt(current).puts?.(current),
+      puts(this: Resource<S>, current: Present<S> | Absent) {
+        // A folder is probed again after a resource that may create the group. Built-in roles' files are not.
+        const mayBeStale = this.folder === undefined && current.lacks?.some(lack => isImpliedGroup(options, lack))
+        return findLinkBlocker(options, current) || mayBeStale ? undefined : adapt(current).puts?.(current)
+      },
     }),
   }
 }

@@ -50,8 +50,10 @@ const writer = (
   ahead = 0,
   signal = new AbortController().signal,
   emit: () => void = () => undefined,
+  bundle: readonly UploadFile[] = [],
 ): HostWriter =>
   new HostWriterOverSsh({
+    bundle,
     connection,
     signal,
     permission: allowed,
@@ -126,6 +128,34 @@ describe.each(ways)('%s', (_, act) => {
     const lost = new LeaseRefused({ code: 'lease-lost', message: 'lost' })
     const held = permission([], { permit: async () => soon(), verify: () => Promise.reject(lost) })
     await expect(act(writer(held, slow), 'one')).rejects.toBe(lost)
+    expect(await made()).toBe('')
+  })
+})
+
+describe.each([
+  ['a large file', []],
+  ['a tree', [file('other')]],
+])('%s', (_, bundle) => {
+  const large = file('large', 'x'.repeat(2 * 1024 * 1024))
+  const upload = (allowed: WritePermission) => writer(allowed, undefined, 0, undefined, undefined, bundle).upload(large)
+
+  it('is sent once, although its transfer outlasts the permit of its start', async () => {
+    const before = root().connection.roundTrips
+    await upload(permission([{ token: 7, until: uptime() - 1 }, fresh(7)]))
+    expect(root().connection.roundTrips - before).toBe(1)
+    expect([await made(), await fence()]).toEqual([bundle.length > 0 ? 'large\nother' : 'large', '7'])
+  })
+
+  it('is refused by a host that has seen a newer lease', async () => {
+    await writer(permission([fresh(8)])).upload(file('newer'))
+    await expect(upload(permission([fresh(7)]))).rejects.toMatchObject({ failure: { code: 'host-fenced' } })
+    expect(await made()).toBe('newer')
+  })
+
+  it('is not written if the lease is lost during its transfer', async () => {
+    const lost = new LeaseRefused({ code: 'lease-lost', message: 'lost' })
+    const permit = vi.fn().mockResolvedValueOnce(fresh(7)).mockRejectedValue(lost)
+    await expect(upload(permission([], { permit }))).rejects.toBe(lost)
     expect(await made()).toBe('')
   })
 })

@@ -1,4 +1,5 @@
 import { secretFiles } from '../connection/upload.ts'
+import { quote } from '../shell/quote.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { readOnlyScript } from './obstacles.ts'
 
@@ -42,16 +43,47 @@ export function pathScript(paths: readonly string[]): string {
   return batchScript(sh`${paths}`)
 }
 
+const bindMountsScript = "grep -E '^([^ ]+ ){3}/[^ ]' /proc/self/mountinfo || :"
+
+/** Marks the files to which a secret was written. `files` are shell words, which may depend on `$secret`. */
+const secretsScript = (files: string): string => sh`[ ! -f ${secretFiles} ] ||
+  while IFS= read -r secret; do for path in ${raw(files)}; do
+    case \${path##*/} in ("\${secret##*/}"|"\${secret##*/}~")
+      if [ "$path" -ef "$secret" ] || [ "$path" -ef "$secret~" ]; then printf '* %s\n' "$path"; fi ;;
+    esac
+  done; done <${secretFiles}`
+
+const missingScript = sh`printf -- '- %s\n' "$path"
+    folder=\${path%/*}; [ -d "$folder/" ] || printf '! %s\n' "$folder"`
+
 /** Building a list of arguments takes the shell quadratic time, and their size is limited. */
 const batchSize = 200
 
-function manyPathsScript(paths: readonly string[]): string {
-  const calls = Array.from(
-    { length: Math.ceil(paths.length / batchSize) },
-    (_, batch) => sh`read_paths ${paths.slice(batch * batchSize, (batch + 1) * batchSize).join('\n')}`,
-  )
-  return `(set -f; IFS='\n'\nread_paths() { paths=$1${batchScript('$paths')}\n}\n${calls.join('\n')}\n)`
+/**
+ * Prints what `batchScript` prints, without a loop over the paths that exist. stat looks up the owner's names again for
+ * each path, which is most of its time, so they have one line for each owner. Files are hashed beside the rest.
+ */
+const manyPathsScript = (paths: readonly string[]): string => `(paths=${quote(paths.join('\n'))}\n${readManyPaths})`
+
+const readManyPaths = sh`set -f; IFS=${'\n'}
+list() { [ -z "$1" ] || printf '%s\n' "$1"; }
+each() { xargs -rd '\n' "$@"; }
+stats=$(list "$paths" | each stat -c '= %f %h %u:%g - %n' -- 2>&1)
+files=$(list "$stats" | grep '^= 8' | cut -d ' ' -f 6-)
+list "$(list "$files" | each sha256sum --)" | {
+  list "$stats"
+  list "$stats" | grep '^= ' | sort -ut ' ' -k 4,4 | cut -d ' ' -f 6- | each stat --printf '& %u:%g\t%U:%G\n' --
+  list "$stats" | grep '^= ' | cut -d ' ' -f 6- |
+    each sh -c 'find "$@" -maxdepth 0 -type l -printf "@ %p\n> %l\n" -o ! -writable -printf "? writable %p\n"' sh
+  list "$files" | each lsattr -- 2>/dev/null
+  ${raw(bindMountsScript)}
+  ${raw(secretsScript(sh`$(list "$files" | grep -F -- "/\${secret##*/}")`))}
+  if list "$stats" | grep -qv '^= '; then for path in $paths; do
+    [ -e "$path" ] || [ -L "$path" ] || { ${raw(missingScript)}; }
+  done; fi
+  cat
 }
+`
 
 /** `pathScript` for shell words, such as a variable. */
 export function batchScript(words: string): string {
@@ -67,17 +99,12 @@ done
 [ $# = 0 ] || {
   sha256sum -- "$@"
   lsattr -- "$@" 2>/dev/null || :
-  grep -E '^([^ ]+ ){3}/[^ ]' /proc/self/mountinfo || :
-  [ ! -f ${secretFiles} ] || while IFS= read -r secret; do for path in "$@"; do
-    case \${path##*/} in ("\${secret##*/}"|"\${secret##*/}~")
-      if [ "$path" -ef "$secret" ] || [ "$path" -ef "$secret~" ]; then printf '* %s\n' "$path"; fi ;;
-    esac
-  done; done <${secretFiles}
+  ${raw(bindMountsScript)}
+  ${raw(secretsScript('"$@"'))}
 }
 set --; for path in ${paths}; do
   [ -e "$path" ] || [ -L "$path" ] || {
-    printf -- '- %s\n' "$path"; set -- "$@" "$path"
-    folder=\${path%/*}; [ -d "$folder/" ] || printf '! %s\n' "$folder"
+    ${raw(missingScript)}; set -- "$@" "$path"
   }
 done
 [ $# = 0 ] || stat -- "$@" 2>&1 >/dev/null
@@ -93,7 +120,7 @@ const isMissing = /: (No such file or directory|Not a directory)$|\(os error (2|
 export function readPath(output: string, path: string): PathState | null {
   const { stats, marks, errors } = indexOf(output)
   const found = stats.get(path)
-  if (found) return describe(statOf(found), indexOf(output))
+  if (found) return describe(found, indexOf(output))
   if (!marks.has(`- ${path}`)) throw new Error(`the probe output does not mention ${path}`)
   if (errors.other !== undefined) throw new Error(errors.other)
   if (errors.missing === 0) throw new Error(`${path} appeared while it was read`)
@@ -103,7 +130,7 @@ export function readPath(output: string, path: string): PathState | null {
 /** The output of `pathScript`, by path. */
 interface Index {
   output: string
-  readonly stats: Map<string, string>
+  readonly stats: Map<string, Stat>
   readonly hashes: Map<string, string>
   readonly targets: Map<string, string>
   readonly flags: Map<string, string>
@@ -136,10 +163,12 @@ function indexOf(output: string): Index {
   const { stats, hashes, targets, flags, mounts, marks, errors } = latest
   let link = ''
   for (const line of output.split('\n').filter(Boolean)) {
-    if (line.startsWith('= ')) stats.set(statOf(line).path, line)
-    else if (line.startsWith('@ ')) link = line.slice(2)
+    if (line.startsWith('= ')) {
+      const stat = statOf(line)
+      stats.set(stat.path, stat)
+    } else if (line.startsWith('@ ')) link = line.slice(2)
     else if (line.startsWith('> ')) targets.set(link, line.slice(2))
-    else if (/^[!?*~-] /.test(line)) marks.set(...splitOnce(line, '\t'))
+    else if (/^[!?*~&-] /.test(line)) marks.set(...splitOnce(line, '\t'))
     else if (/^[A-Za-z-]{13,30} \//.test(line)) flags.set(splitOnce(line, ' ')[1], splitOnce(line, ' ')[0])
     else if (/^\d+ \d+ \d+:\d+ /.test(line)) mounts.push(mountOf(line))
     else if (/^\\?[0-9a-f]{64} /.test(line)) hashes.set(...hashOf(line))
@@ -153,8 +182,8 @@ function indexOf(output: string): Index {
 export const readMark = (output: string, line: string): string | undefined => indexOf(output).marks.get(line)
 
 function splitOnce(line: string, separator: string): [string, string] {
-  const [first = '', ...rest] = line.split(separator)
-  return [first, rest.join(separator)]
+  const at = line.indexOf(separator)
+  return at < 0 ? [line, ''] : [line.slice(0, at), line.slice(at + 1)]
 }
 
 /** Decodes a path of /proc/self/mountinfo. */
@@ -175,8 +204,8 @@ interface Stat {
 }
 
 function statOf(line: string): Stat {
-  const [, bits = '', links, ids = '', names = '', ...path] = line.split(' ')
-  return { bits: Number.parseInt(bits, 16), links: Number(links), ids, names, path: path.join(' ') }
+  const [, bits = '', links, ids = '', names = '', path = ''] = /^= (\S*) (\S*) (\S*) (\S*) (.*)$/s.exec(line) ?? []
+  return { bits: Number.parseInt(bits, 16), links: Number(links), ids, names, path }
 }
 
 function describe(
@@ -186,7 +215,15 @@ function describe(
   const type = types[bits & 0xf000] ?? 'other'
   const mode = (bits & 0o7777).toString(8).padStart(4, '0')
   const isReadOnly = marks.has(`? writable ${path}`) || flags.get(path)?.includes('a')
-  const common: PathState = { type, mode, ids, names, ...(isReadOnly && type !== 'symlink' && { readOnly: true }) }
+  const owner = names === '-' ? marks.get(`& ${ids}`) : names
+  if (owner === undefined) throw new Error(`the owner of ${path} changed while it was read`)
+  const common: PathState = {
+    type,
+    mode,
+    ids,
+    names: owner,
+    ...(isReadOnly && type !== 'symlink' && { readOnly: true }),
+  }
   if (type === 'file') {
     const hash = hashes.get(path)
     if (hash === undefined) throw new Error(`the content of ${path} could not be read`)

@@ -1,0 +1,89 @@
+/** A file on this machine as the source of an upload. Only its checksum stays in memory. */
+import { createHash } from 'node:crypto'
+import { closeSync, openSync, readSync, type Stats, statSync } from 'node:fs'
+import type { UploadSource } from '../connection/connection.ts'
+import { sendBytes } from '../connection/upload.ts'
+import { AndamioError } from '../errors.ts'
+
+interface LocalSource extends UploadSource {
+  readonly isExecutable: boolean
+}
+
+/** A role is evaluated several times for each host, but an unchanged file is hashed once. */
+const known = new Map<string, LocalFile>()
+
+/** A file that is younger may change again without a new timestamp: some file systems count in two seconds. */
+const settledMilliseconds = 2000
+
+export function readLocalFile(path: string): LocalSource {
+  const stats = statSync(path)
+  const earlier = known.get(path)
+  if (earlier?.isDescribedBy(stats)) return earlier
+  const isSettled = Date.now() - stats.ctimeMs > settledMilliseconds
+  const file = new LocalFile(path, stats)
+  if (isSettled) known.set(path, file)
+  return file
+}
+
+const hashBuffer = Buffer.allocUnsafe(64 * 1024)
+
+class LocalFile implements LocalSource {
+  readonly size: number = 0
+  readonly sha256: string
+  readonly isExecutable: boolean
+  readonly #path: string
+  readonly #inode: number
+  readonly #changedAt: number
+
+  constructor(path: string, { ino, ctimeMs, mode }: Stats) {
+    this.#path = path
+    this.#inode = ino
+    this.#changedAt = ctimeMs
+    this.isExecutable = (mode & 0o100) !== 0
+    const [hash, descriptor] = [createHash('sha256'), openSync(path, 'r')]
+    try {
+      for (let length = readSync(descriptor, hashBuffer); length > 0; length = readSync(descriptor, hashBuffer)) {
+        hash.update(hashBuffer.subarray(0, length))
+        this.size += length
+      }
+    } finally {
+      closeSync(descriptor)
+    }
+    this.sha256 = hash.digest('hex')
+  }
+
+  isDescribedBy({ ino, ctimeMs, size }: Stats): boolean {
+    return ino === this.#inode && ctimeMs === this.#changedAt && size === this.size
+  }
+
+  /** Of a file that has only grown, this returns the version that was hashed. */
+  *read(): Generator<Uint8Array> {
+    const hash = createHash('sha256')
+    let descriptor: number | undefined
+    try {
+      descriptor = openSync(this.#path, 'r')
+      for (let left = this.size; left > 0; ) {
+        const buffer = Buffer.allocUnsafe(Math.min(left, sendBytes))
+        const chunk = buffer.subarray(0, readSync(descriptor, buffer))
+        if (chunk.length === 0) break
+        hash.update(chunk)
+        left -= chunk.length
+        yield chunk
+      }
+    } catch (error) {
+      if (!(error as NodeJS.ErrnoException).syscall) throw error
+      throw sourceChanged(this.#path, (error as Error).message)
+    } finally {
+      if (descriptor !== undefined) closeSync(descriptor)
+    }
+    if (hash.digest('hex') !== this.sha256) throw sourceChanged(this.#path, 'it has another checksum than before')
+  }
+}
+
+const sourceChanged = (path: string, cause: string): AndamioError =>
+  new AndamioError({
+    code: 'source-changed',
+    message: `The local file ${path} changed during the run, so it was not uploaded`,
+    cause,
+    next: 'Wait until the build or editor that writes it has finished, then run the same command again.',
+  })
