@@ -1,3 +1,4 @@
+import { join, resolve } from 'node:path'
 import { DockerfileParser, Keyword, ModifiableInstruction } from 'dockerfile-ast'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
 
@@ -12,6 +13,17 @@ export interface ImageBuild {
   readonly target?: string
   /** Values for `ARG`. */
   readonly args?: Readonly<Record<string, string>>
+  /** Absolute paths of the files and folders that commands create before the build, so that they may be missing. */
+  readonly generated?: readonly string[]
+}
+
+/** Whether an absolute path is this file or folder, or lies in it. */
+export const isWithin = (path: string, parent: string): boolean => `${path}/`.startsWith(parent.replace(/\/?$/, '/'))
+
+/** Whether a command creates this source of a `COPY`, a part of it, or a file that its pattern may match. */
+export function isGenerated({ folder, generated = [] }: ImageBuild, source: string): boolean {
+  const path = resolve(join(folder, source.replace(/[^/]*[*?[].*/, '')))
+  return generated.some(output => isWithin(path, output) || isWithin(output, path))
 }
 
 /** One instruction of a Dockerfile, without comments and with its continuation lines joined. */

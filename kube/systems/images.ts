@@ -1,7 +1,15 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { AnyObject } from '../../kube/api/objects.ts'
-import { buildContext, type ImageContext, imageContext, isFolder, repositoryName } from '../../kube/images/context.ts'
+import {
+  type AppImage,
+  buildContext,
+  type ImageContext,
+  imageContext,
+  isFolder,
+  readBuild,
+  repositoryName,
+} from '../../kube/images/context.ts'
 import { normalizeImageName } from '../../kube/images/dockerfile.ts'
 import { type AnySystem, ownFolder, type UsedSystem } from './system.ts'
 
@@ -35,7 +43,7 @@ export function systemImages(systems: readonly UsedSystem[], platform: string, o
   const buildImages = systems.flatMap(({ system, use }) =>
     Object.entries(use.builds ?? {}).map(([key, build]) => {
       const name = reserve(system.name, build.name, JSON.stringify(build))
-      return { system, key, name, read: () => buildContext(build, platform) }
+      return { system, key, name, read: () => readAppImage(system, build, platform) }
     }),
   )
   return [...folderImages, ...buildImages]
@@ -48,6 +56,21 @@ export function systemImages(systems: readonly UsedSystem[], platform: string, o
 }
 
 const contexts = new WeakMap<AnySystem, Map<string, ImageContext>>()
+
+/** Apps whose sources a command would change, if check mode had not skipped it. */
+const pending = new WeakSet<AnySystem>()
+
+/** After a command that changes a system's sources. If it was skipped, the tags of its builds become `unknown`. */
+export function forgetImages(system: AnySystem, { isPending }: { readonly isPending: boolean }): void {
+  contexts.delete(system)
+  if (isPending) pending.add(system)
+  else pending.delete(system)
+}
+
+function readAppImage(system: AnySystem, build: AppImage, platform: string): ImageContext {
+  if ('archive' in build || !pending.has(system)) return buildContext(build, platform)
+  return { ...build, platform, tag: 'unknown', bases: readBuild(build, platform).bases, files: [] }
+}
 
 /** Each run loads its systems anew. Within a run, the build and the manifests must agree on a tag while files change. */
 function readOnce(system: AnySystem, key: string, read: () => ImageContext): ImageContext {

@@ -27,6 +27,7 @@ import { isDockerfile } from './dockerfiles.ts'
 import { formatDeployment, formatPath } from './entry-text.ts'
 import { adaptGateways, needsLabGateway } from './gateways.ts'
 import { adaptToPlatform, bindVolumes } from './platform.ts'
+import { checkPrebuild, findOutdatedPrograms, listPrebuildFiles, type Prebuild, readPrebuild } from './prebuild.ts'
 import { type Deployment, type Findings, findDeployments, listProjectFiles } from './project.ts'
 import { addSecretsAndConfigMaps, listSuppliedFiles, omitObjects } from './supplied.ts'
 
@@ -35,6 +36,8 @@ export interface App extends Findings {
   readonly system: AppSystem
   /** Keyed by the image names in the manifests. Unlike the builds of `system`, also set if the app has errors. */
   readonly builds: Readonly<Record<string, AppImage>>
+  /** The commands that run before its images are built. */
+  readonly prebuild: readonly Prebuild[]
   /** Changes when an object is added, removed, renamed or moved to another namespace. */
   readonly objectNames: string
   /** The app was adapted to the lab's Gateway API, although the inventory did not request that. */
@@ -67,7 +70,7 @@ export async function readApps(
     boundClaims: bindVolumes(parsedApps.map(({ documents }) => objectsOf(documents))),
     hasNfs: (groups.get('storage') ?? []).length > 0,
   }
-  return parsedApps.map(({ name, entry, documents: written, builds, findings }) => {
+  return parsedApps.map(({ name, entry, documents: written, builds, prebuild, findings }) => {
     const documents = needsGatewayApi ? adaptGateways(written, objects, findings) : written
     const { namespace, ingress, requires = [] } = entry
     const use = {
@@ -86,10 +89,10 @@ export async function readApps(
     }
     const objectNames = JSON.stringify([namespace, objectsOf(documents).map(refOf)])
     const listAll = () => [
-      ...listFiles(entry, Object.values(builds)),
+      ...listPrebuildFiles(prebuild, listFiles(entry, Object.values(builds))),
       ...listSuppliedFiles(entry, resolverIn(dirname(file))),
     ]
-    return { ...findings, system, builds, objectNames, assumesGatewayApi, listFiles: listAll }
+    return { ...findings, system, builds, prebuild, objectNames, assumesGatewayApi, listFiles: listAll }
   })
 }
 
@@ -108,7 +111,9 @@ async function readApp(
     notes: [],
   }
   let entry = resolvePaths(written, base)
+  const prebuild = readPrebuild(entry, resolverIn(base), findings)
   try {
+    checkPrebuild(prebuild, entry, findings)
     const { folder, manifests, chart } = entry
     if (folder !== undefined && !isFolder(folder)) throw missingFolderError(folder, findings)
     if (folder !== undefined && !manifests && !chart) entry = { ...entry, ...chooseDeployment(folder, base, findings) }
@@ -121,11 +126,12 @@ async function readApp(
     for (const { place, message, isWarning } of notes)
       findings[isWarning ? 'warnings' : 'notes'].push(`${place}: ${message}`)
     const objects = await addSecretsAndConfigMaps(omitObjects(all, entry, findings), entry, resolverIn(base), findings)
-    const builds = await planBuilds({ name, entry, base }, objects, findings, progress)
-    return { name, entry, findings, documents: objects, builds }
+    const builds = await planBuilds({ name, entry, base, prebuild }, objects, findings, progress)
+    findings.warnings.push(...findOutdatedPrograms({ entry, base, prebuild }, Object.values(builds)))
+    return { name, entry, findings, documents: objects, builds, prebuild }
   } catch (error) {
     findings.mistakes.push(...toParseFailure(error).mistakes)
-    return { name, entry, findings, documents: [], builds: {} }
+    return { name, entry, findings, documents: [], builds: {}, prebuild }
   }
 }
 

@@ -8,7 +8,7 @@ import { didYouMean } from '../../engine/suggest.ts'
 import { type ArchivedImage, invalidArchive, scanArchive } from '../../kube/images/archive.ts'
 import { type AppImage, type ImageBuild, isFolder, readBuild, repositoryName } from '../../kube/images/context.ts'
 import { hasSource } from '../../kube/images/context-files.ts'
-import { normalizeImageName } from '../../kube/images/dockerfile.ts'
+import { isGenerated, normalizeImageName } from '../../kube/images/dockerfile.ts'
 import { areBuildsUntrusted } from '../../kube/images/store.ts'
 import { mayListenOn } from '../../kube/manifest/lint/dockerfiles.ts'
 import { locate } from '../../kube/manifest/lint/finding.ts'
@@ -27,6 +27,7 @@ import {
   missingSources,
 } from './dockerfiles.ts'
 import { formatImage } from './entry-text.ts'
+import { adviseOnScriptBuild, type Prebuild } from './prebuild.ts'
 import type { Findings } from './project.ts'
 import { accountOf, byLikelihood, groupByKey, type Proposal, proposeBuilds } from './proposals.ts'
 
@@ -36,6 +37,7 @@ interface AppSource {
   readonly entry: AppEntry
   /** The folder of the inventory. */
   readonly base: string
+  readonly prebuild: readonly Prebuild[]
 }
 
 /** Returns the builds and archives of an app, keyed by the image names in its manifests. */
@@ -77,10 +79,11 @@ export async function planBuilds(
         findings.notes.push(`loads ${key} from ${showPath(image.archive)}`)
         continue
       }
-      const build = toBuild(name, image)
+      const generated = app.prebuild.flatMap(({ creates }) => creates)
+      const build = { ...toBuild(name, image), ...(generated.length > 0 && { generated }) }
       builds[key] = build
       findings.warnings.push(
-        ...checkBuild(key, build),
+        ...checkBuild(key, build, source => adviseOnScriptBuild(app, build, source)),
         ...findUnexposedPorts(build, documents, image => keyFor(image, keys) === key),
       )
       unsetArgs.push(...findUnsetArgs(key, build))
@@ -92,7 +95,7 @@ export async function planBuilds(
   findings.warnings.push(...describeUnsetArgs(unsetArgs))
   const uses = documents.flatMap(({ object, place }) => imageUsesIn(object).map(use => ({ ...use, place })))
   const proposals = proposeBuilds(folder, uses, dockerfiles)
-  const hasWarned = checkPulled(app, uses, keys, proposals, findings)
+  const hasWarned = checkPulled(app, uses, keys, proposals, findings, findOnlyUnused(dockerfiles, builds, folder))
   if (!isComplete) return builds
   for (const key of keys) checkUse(key, keys, uses, findings)
   findings.warnings.push(...findDroppedOptions(app, builds, proposals))
@@ -121,27 +124,33 @@ export const toBuild = (name: string, { context, dockerfile = 'Dockerfile', ...o
 const describeBuild = (key: string, { dockerfile, folder, target }: ImageBuild): string =>
   `builds ${key} from ${showPath(dockerfile)} in ${showPath(folder)}${target ? `, stage ${target}` : ''}`
 
-/** Throws if `docker build` would fail before it runs anything. Returns warnings. */
-export function checkBuild(key: string, build: ImageBuild): readonly string[] {
+/** Throws if `docker build` would fail before it runs anything. Returns warnings. `advise` may know a missing source. */
+export function checkBuild(
+  key: string,
+  build: ImageBuild,
+  advise?: (source: string) => string | undefined,
+): readonly string[] {
   const { folder, dockerfile } = build
   const alternativeAdvice = `set another \`context\` for ${key} under \`images:\`, or list the image under \`pull:\` instead.`
-  const invalid = (message: string, place: string, first = 'Create it') =>
-    usageError({ code: 'image-folder', message, place, next: `${first}, or ${alternativeAdvice}` })
+  const invalid = (message: string, place: string, next = `Create it, or ${alternativeAdvice}`) =>
+    usageError({ code: 'image-folder', message, place, next })
   if (!isFolder(folder)) throw invalid(`The build context of ${key} is not a folder`, showPath(folder))
-  const { copies, text } = readBuild(build, 'linux/amd64')
+  const { copies: all, text } = readBuild(build, 'linux/amd64')
+  const copies = all.map(copy => ({ ...copy, sources: copy.sources.filter(source => !isGenerated(build, source)) }))
   const at = (line: number) => `${showPath(dockerfile)}:${line}`
   const missing = copies.flatMap(({ sources, line }) => missingSources(sources, folder).map(path => ({ path, line })))
   if (missing[0])
     throw invalid(
       `The Dockerfile copies ${missing.map(({ path }) => path).join(', ')}, which its context ${showPath(folder)} lacks`,
       at(missing[0].line),
-      adviseBuildTool(missing[0].path),
+      advise?.(missing[0].path) ?? `${adviseBuildTool(missing[0].path) ?? 'Create it'}, or ${alternativeAdvice}`,
     )
   return [
     // An untrusted Dockerfile could name any file on this machine as its original.
     ...(areBuildsUntrusted() ? [] : findOutdatedCopy(dockerfile, text)),
-    ...copies
-      .filter(({ sources }) => sources.length > 0 && !sources.some(source => hasSource(folder, source)))
+    ...all
+      .filter(({ sources }) => sources.length > 0)
+      .filter(({ sources }) => !sources.some(source => hasSource(folder, source) || isGenerated(build, source)))
       .map(({ sources, line }) => {
         const advice = adviseBuildTool(sources.join(' ')) ?? 'Create such a file, or remove the line'
         return `${at(line)}: nothing in ${showPath(folder)} matches ${sources.join(', ')}, so the build may fail. ${advice}`
@@ -210,7 +219,7 @@ const outputs = [
 
 function adviseBuildTool(source: string): string | undefined {
   const tool = outputs.find(([output]) => output.test(source))?.[1]
-  return tool && `Run ${tool} first`
+  return tool && `Run ${tool} first or name it under \`prebuild:\``
 }
 
 /** An archive is read again only when it has changed. */
@@ -278,6 +287,23 @@ function findDroppedOptions(
   })
 }
 
+/** The build of the only Dockerfile that no image is built from. */
+function findOnlyUnused(
+  dockerfiles: readonly FoundDockerfile[],
+  builds: Readonly<Record<string, AppImage>>,
+  folder: string,
+): ImageEntry | undefined {
+  const used = Object.values(builds).flatMap(build => ('archive' in build ? [] : build.dockerfile))
+  const [file, another] = dockerfiles.filter(({ path, isVariant }) => !isVariant && !used.includes(path))
+  if (!file || another) return undefined
+  try {
+    return { context: findContext(file, folder), dockerfile: file.path }
+  } catch {
+    // A Dockerfile that cannot be read is not worth suggesting.
+    return undefined
+  }
+}
+
 /** Reports unbuilt images that look like the project's own or have an invalid name. Returns whether there are any. */
 function checkPulled(
   { entry: { pull = [] }, base }: AppSource,
@@ -285,6 +311,7 @@ function checkPulled(
   built: readonly string[],
   proposals: Proposals,
   { mistakes, unbuilt }: Findings,
+  unused: ImageEntry | undefined,
 ): boolean {
   const pulled = uses.filter(({ image }) => !keyFor(image, built))
   const reported = new Set<string>()
@@ -295,7 +322,8 @@ function checkPulled(
     const hasOtherTags = uses.some(other => other.image !== image && repositoryOf(other.image) === repositoryOf(image))
     const name = hasOtherTags ? image : repositoryOf(image)
     const key = JSON.stringify(name)
-    const fix = `images: { ${proposal ? formatImage(name, proposal, base) : `${key}: FOLDER`} }`
+    const build = proposal ?? (/^(localhost\b|127\.)/.test(image) ? unused : undefined)
+    const fix = `images: { ${build ? formatImage(name, build, base) : `${key}: FOLDER`} }`
     const evidence = proposal ? `${showPath(proposal.dockerfile)} fits it` : findSignOfOwnImage(use, built)
     if (normalizeImageName(image) === undefined)
       mistakes.push({

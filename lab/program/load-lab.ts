@@ -23,6 +23,7 @@ import { builtInNames, loadOwnRoles } from '../inventory/own-roles.ts'
 import { providers } from '../inventory/providers.ts'
 import { decryptVars } from '../inventory/secret-vars.ts'
 import { keepOwnGatewayApi } from '../steps/apps/own-gateway-api.ts'
+import { withPrebuild } from '../steps/apps/prebuild.ts'
 import { type About, mayChangeLab, type Traits } from './about.ts'
 import { commandsByName } from './commands.mjs'
 import { upPhases } from './phases.ts'
@@ -124,7 +125,18 @@ export async function loadLab(
   maskPasswords(lab)
   refuseUnknownGroups(name, list, lab, labGroups)
   refuseUnknownTakeOver(options.takeOver, lab)
-  const checked = checkFiles(list, { lab: { ...lab, source: options.source ?? lab.source }, apps, known, app }, only)
+  const prepared = withPrebuild(list, {
+    lab,
+    apps: app === undefined ? apps : apps.filter(({ system }) => system.name === app),
+    onlyRoles: only,
+    hasOwnSteps: !command || lab.roles !== undefined,
+    around: round?.whileWriting,
+  })
+  const checked = checkFiles(
+    prepared,
+    { lab: { ...lab, source: options.source ?? lab.source }, apps, known, app },
+    only,
+  )
   async function readAsWritten(): Promise<readonly AnySystem[]> {
     const written = await loadApps(initialLab, { ...traits, steps: list }, declared, stderr, 'never')
     if (!about.readOnly) assertNoMistakes(written.flatMap(({ mistakes }) => mistakes))

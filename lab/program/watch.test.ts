@@ -68,3 +68,40 @@ test('only a round that succeeds leaves its connection and its pruning to the ne
   )
   expect(log.join(' ')).toBe('login prunes skips prunes logout login prunes skips logout')
 })
+
+test.each([
+  ['an edit during a command repeats the round', 1, 'started started deployed'],
+  ['a command that writes a watched file in every run starts no loop', 9, 'started started started deployed'],
+])('%s', async (_, writes, expected) => {
+  const folder = writeProject({ source: '' })
+  const log: string[] = []
+  await repeatOnChanges(
+    async ({ watch, whileWriting, filesChanged }) => {
+      watch(() => listProjectFiles(folder))
+      await whileWriting(async () => {
+        if (log.push('started') <= writes) writeFileSync(join(folder, `file-${log.length}`), '')
+      })
+      if (!filesChanged.aborted) log.push('deployed')
+      return exitCode.interrupted
+    },
+    () => undefined,
+  )
+  expect(log.join(' ')).toBe(expected)
+})
+
+test('files are watched again after the commands', async () => {
+  const folder = writeProject({ source: '' })
+  let rounds = 0
+  await repeatOnChanges(
+    async ({ watch, whileWriting, filesChanged }) => {
+      if (++rounds > 1) return exitCode.interrupted
+      watch(() => listProjectFiles(folder))
+      await whileWriting(async () => undefined)
+      rmSync(join(folder, 'source'))
+      await once(filesChanged, 'abort')
+      return exitCode.interrupted
+    },
+    () => undefined,
+  )
+  expect(rounds).toBe(2)
+})

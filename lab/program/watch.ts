@@ -12,6 +12,8 @@ export interface WatchRound {
   readonly filesChanged: AbortSignal
   /** Sets the files to watch. Until it is called, the previous round's list applies. */
   watch(listFiles: () => readonly string[]): void
+  /** Runs an app's commands, which may write among the watched files. No change ends the round before they have ended. */
+  whileWriting(work: () => Promise<void>): Promise<void>
   /** Returns the connection to this endpoint that the previous round left open, or a new one. */
   reuseConnection(place: string, connect: () => Promise<Connection>): Promise<Connection>
   /** Whether the previous round succeeded with the same objects, so nothing is left to prune. */
@@ -50,6 +52,12 @@ class ConnectionPool {
 }
 
 /**
+ * A file that changes while a command runs was either edited, or written by the command. So the round is repeated, but
+ * only this often in a row: a command that writes in every run would never let it finish.
+ */
+const maxRepeats = 2
+
+/**
  * Runs again whenever a file changes, until an interrupt; ends at once if the first run sets no files to watch. It
  * polls, because file system events are lost on shared folders of virtual machines and limited in number on Linux.
  */
@@ -59,6 +67,7 @@ export async function repeatOnChanges(
 ): Promise<ExitCode> {
   let listFiles: (() => readonly string[]) | undefined
   let pruned: string | undefined
+  let repeats = 0
   const pool = new ConnectionPool()
   const interrupt = new AbortController()
   const stop = () => interrupt.abort()
@@ -67,19 +76,40 @@ export async function repeatOnChanges(
   for (const stream of [process.stdout, process.stderr]) stream.setMaxListeners(0)
   try {
     while (!interrupt.signal.aborted) {
-      const began = Date.now()
+      let began = Date.now()
+      let polling = new AbortController()
       const outdated = new AbortController()
       let change: Promise<void> | undefined
+      const reportChange = (file: string | undefined) => {
+        if (file !== undefined) outdated.abort(`${showPath(file)} has changed.`)
+      }
       const watch = (list: () => readonly string[]) => {
         listFiles = list
-        change ??= waitForChange(list, began, interrupt.signal).then(file => {
-          if (file !== undefined) outdated.abort(`${showPath(file)} has changed.`)
-        })
+        change ??= waitForChange(list, began, AbortSignal.any([interrupt.signal, polling.signal])).then(reportChange)
+      }
+      async function whileWriting(work: () => Promise<void>): Promise<void> {
+        const list = listFiles ?? (() => [])
+        polling.abort()
+        await change
+        const before = takeSnapshot(list)
+        reportChange(findChangeSince(before, began))
+        try {
+          await work()
+        } finally {
+          began = Date.now()
+          const file = repeats < maxRepeats ? findChange(before, takeSnapshot(list)) : undefined
+          repeats = file === undefined ? 0 : repeats + 1
+          reportChange(file)
+          polling = new AbortController()
+          change = undefined
+          if (!outdated.signal.aborted) watch(list)
+        }
       }
       let objects: string | undefined
       const exit = await run({
         filesChanged: outdated.signal,
         watch,
+        whileWriting,
         reuseConnection: (place, connect) => pool.take(place, connect),
         isPruned(current) {
           objects = current
@@ -132,6 +162,9 @@ function takeSnapshot(listFiles: () => readonly string[]): Snapshot {
 const findChange = (before: Snapshot, after: Snapshot): string | undefined =>
   [...after.keys(), ...before.keys()].find(file => before.get(file) !== after.get(file))
 
+const findChangeSince = (snapshot: Snapshot, began: number): string | undefined =>
+  [...snapshot].find(([, time]) => time > began + 1 && time <= Date.now())?.[0]
+
 /** Resolves with a file changed since `began`, once no file is still changing; with undefined if aborted. */
 async function waitForChange(
   listFiles: () => readonly string[],
@@ -139,7 +172,7 @@ async function waitForChange(
   signal: AbortSignal,
 ): Promise<string | undefined> {
   let known = takeSnapshot(listFiles)
-  let changed = [...known].find(([, time]) => time > began + 1 && time <= Date.now())?.[0]
+  let changed = findChangeSince(known, began)
   let scanMs = 0
   while (!signal.aborted) {
     // At most a tenth of a CPU, however large the app is.

@@ -43,17 +43,17 @@ export interface SourceHashes {
 interface Sources {
   readonly folder: string
   readonly paths: readonly string[]
-  /** The step's own output, which may lie within its sources. */
-  readonly result: string | undefined
+  /** Such as the step's own output, which may lie within its sources. */
+  readonly excluded: readonly string[]
   /** The step's code and variables, with and without secrets. */
   readonly definition: SourceHashes
 }
 
-export async function hashSources({ folder, paths, result, definition }: Sources): Promise<SourceHashes> {
+export async function hashSources({ folder, paths, excluded, definition }: Sources): Promise<SourceHashes> {
   const inputs = createHash('sha256').update(definition.inputs)
   const portable = createHash('sha256').update(definition.portable)
   // Visited folders are skipped too, because symlinks may form a loop.
-  const skipped = new Set(result && existsSync(result) ? [await realpath(result)] : [])
+  const skipped = new Set(excluded.filter(path => existsSync(path)).map(path => realpathSync(path)))
   async function add(path: string): Promise<void> {
     const target = await realpath(path).catch(() => path)
     if (skipped.has(target)) return
@@ -75,16 +75,16 @@ async function addContent([file, { size }]: Entry, ...hashes: readonly Hash[]): 
   for await (const chunk of chunks) for (const hash of hashes) hash.update(chunk)
 }
 
-/** Two hashes of a file or folder: of its metadata, and of its content. */
-export async function describeResult(path: string): Promise<string> {
-  const entries = listTree(realpathSync(path))
+/** Two hashes of files and folders: of their metadata, and of their content. */
+export async function describeResult(paths: readonly string[]): Promise<string> {
+  const entries = paths.flatMap(path => listTree(realpathSync(path)))
   return `${hashMetadata(entries)} ${await hashContent(entries)}`
 }
 
 /** Reads the content only if the metadata differs, because a result may be as large as node_modules. */
-export async function isSameResult(path: string, description: string): Promise<boolean> {
+export async function isSameResult(paths: readonly string[], description: string): Promise<boolean> {
   const [metadata, content] = description.split(' ')
-  const entries = listTree(realpathSync(path))
+  const entries = paths.flatMap(path => listTree(realpathSync(path)))
   return metadata === hashMetadata(entries) || content === (await hashContent(entries))
 }
 

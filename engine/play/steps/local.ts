@@ -18,6 +18,7 @@ import { callerLocation, PlaybookError } from '../ending/playbook-error.ts'
 import { playResources } from '../plays/play.ts'
 import { findSkippedWriter } from '../plays/role-evaluation.ts'
 import { defineStep, type Step } from '../plays/step.ts'
+import type { Run } from '../run/run.ts'
 import { sharedTarget } from './hosts.ts'
 import {
   describeResult,
@@ -60,27 +61,65 @@ export interface LocalOptions {
   readonly timeoutSeconds?: number
 }
 
+export const defaultTimeoutSeconds = 1800
+
 type Work = ($: Shell) => unknown
+
+/** What a local step does, and how to find out whether that is needed. */
+export interface LocalTask extends Omit<LocalOptions, 'creates'> {
+  readonly title: string
+  /** The name of its resource. */
+  readonly id: string
+  readonly place: string | undefined
+  readonly creates: readonly string[]
+  /** Paths within `sources` that it does not read. */
+  readonly ignores?: readonly string[]
+  /** Its code: it runs again when this has changed. */
+  readonly definition: string
+  /** If set, sources that change while it runs give this warning, and no error. The next run then repeats it. */
+  readonly warnOfChangedSources?: () => string
+  /** Returns its output. */
+  execute(run: Run): Promise<string>
+}
 
 export function local(title: string, options: LocalOptions, work: Work): Step {
   validate(title, options, work)
   const place = callerLocation()
+  return localStep({
+    ...options,
+    title,
+    id: title,
+    place,
+    creates: options.creates === undefined ? [] : [options.creates],
+    definition: String(work),
+    execute: () => runWork(title, options, work, place),
+  })
+}
+
+export function localStep(task: LocalTask): Step {
+  const { title, place } = task
   return defineStep({
     title,
     place,
     plays: [title],
     async perform(run) {
-      const file = recordFile(title, options)
+      const file = recordFile(task)
       const hasPendingFiles = findSkippedWriter(run) !== undefined
       const writer = run.skippedLocal ? `local ${run.skippedLocal}` : findSkippedWriter(run)
       let isDone = false
+      let hasRun = false
+      let warnings: readonly string[] = []
       const resource: Resource<LocalState, undefined> = {
         kind: 'local',
-        id: title,
-        ...(options.always && everyRun),
+        id: task.id,
+        ...(task.always && everyRun),
         probe: onOperator(async () => {
-          const hashes = await hashInputs(options, work, hasPendingFiles)
-          const progress = options.always ? 'due' : await judge(file, options, hashes?.inputs)
+          const hashes = await hashInputs(task, hasPendingFiles)
+          let progress = task.always ? 'due' : await judge(file, task, hashes?.inputs)
+          if (hasRun && progress === 'due' && task.warnOfChangedSources) {
+            warnings = [task.warnOfChangedSources()]
+            progress = 'done'
+          }
           isDone = progress === 'done'
           return present({ progress, sources: hashes?.portable ?? null })
         }),
@@ -88,28 +127,30 @@ export function local(title: string, options: LocalOptions, work: Work): Step {
           const { progress = 'due', sources = null } = current.is === 'present' ? current.state : {}
           if (progress === 'done') return []
           return [
-            ...(options.always ? everyRun.diff() : compare({ done: true }, { done: false })),
+            ...(task.always ? everyRun.diff() : compare({ done: true }, { done: false })),
             ...compare({ sources }, {}),
           ]
         },
         refuse: current =>
           current.is === 'present' && current.state.progress === 'in doubt' ? describeDoubt(title, file) : undefined,
         unsure: () => (isDone && writer ? `${writer} may change it` : undefined),
+        warnings: () => warnings,
         adviseOn: () =>
           'Check that the step creates the `creates` path, makes `done` true, and changes no source. To run it every time, use always: true.',
         async adopt() {
-          if ((await readRecord(file)).result === undefined) await recordResult(file, options)
+          if ((await readRecord(file)).result === undefined) await recordResult(file, task)
         },
         async apply() {
-          const output = await execute(title, options, work, place)
+          const output = await executeAndRecord(task, run)
+          hasRun = true
           // It may have added to the results of the steps just before it, as a build adds a cache to node_modules.
           for (const accept of run.acceptLocalResults) await accept()
           return output
         },
       }
       await playResources(run, title, sharedTarget, [{ role: '', resource }])
-      run.acceptLocalResults.push(() => recordResult(file, options))
-      if (isDone || !run.options.check || (options.always && run.playbook.tells === 'drift')) return
+      run.acceptLocalResults.push(() => recordResult(file, task))
+      if (isDone || !run.options.check || (task.always && run.playbook.tells === 'drift')) return
       run.skippedLocal = title
       run.ahead.discard()
     },
@@ -152,13 +193,13 @@ function validate(title: unknown, options: LocalOptions | undefined, work: unkno
     throw new PlaybookError(`${name}: creates must be a path, sources a list of paths, and done a function`)
 }
 
-async function judge(file: string, options: LocalOptions, inputs: string | undefined): Promise<Progress> {
-  const { creates, done } = options
-  if (creates !== undefined && !hasResult(options)) return 'due'
+async function judge(file: string, task: LocalTask, inputs: string | undefined): Promise<Progress> {
+  const { creates, done } = task
+  if (creates.length > 0 && !hasResult(task)) return 'due'
   const record = await readRecord(file)
   if (record.inputs === unfinished || (inputs && inputs !== record.inputs)) return 'due'
-  if (inputs && record.result && !(await isSameResult(pathIn(options, creates), record.result))) return 'due'
-  const result = done ? await done(await shellFor(options, () => undefined)) : true
+  if (inputs && record.result && !(await isSameResult(listResults(task), record.result))) return 'due'
+  const result = done ? await done(await shellFor(task, () => undefined)) : true
   if (typeof result !== 'boolean') throw new Error('done must return true or false')
   return !result ? 'due' : record.inputs === failed ? 'in doubt' : 'done'
 }
@@ -174,14 +215,18 @@ const describeDoubt = (title: string, file: string): Failure => ({
   ].join('\n'),
 })
 
-const pathIn = ({ cwd = '.' }: LocalOptions, path = '.'): string => resolve(expandHome(cwd), expandHome(path))
+type Environment = Pick<LocalOptions, 'cwd' | 'env' | 'timeoutSeconds'>
 
-const hasResult = (options: LocalOptions): boolean =>
-  options.creates !== undefined && existsSync(pathIn(options, options.creates))
+const pathIn = ({ cwd = '.' }: Environment, path = '.'): string => resolve(expandHome(cwd), expandHome(path))
+
+const listResults = (task: LocalTask): readonly string[] => task.creates.map(path => pathIn(task, path))
+
+const hasResult = (task: LocalTask): boolean =>
+  task.creates.length > 0 && listResults(task).every(path => existsSync(path))
 
 /** A record belongs to the project, and not to a lab. */
-const recordFile = (title: string, options: LocalOptions): string =>
-  join(cacheFolder(), 'local-steps', sha256(`${pathIn(options)}\0${title}\0${options.creates ?? ''}`).slice(-32))
+const recordFile = (task: LocalTask): string =>
+  join(cacheFolder(), 'local-steps', sha256(`${pathIn(task)}\0${task.title}\0${task.creates.join('\0')}`).slice(-32))
 
 /** The step has failed or was killed, so what it has created may be incomplete. */
 const unfinished = 'unfinished'
@@ -189,43 +234,56 @@ const unfinished = 'unfinished'
 const failed = 'failed'
 
 /** With `mayBeMissing`, a step that check mode has skipped may create a source. */
-async function hashInputs(options: LocalOptions, work: Work, mayBeMissing = false): Promise<SourceHashes | undefined> {
-  const { sources, creates, env = {} } = options
+async function hashInputs(task: LocalTask, mayBeMissing = false): Promise<SourceHashes | undefined> {
+  const { sources, ignores = [], definition, env = {} } = task
   if (!sources) return undefined
-  const paths = sources.map(source => pathIn(options, source))
+  const paths = sources.map(source => pathIn(task, source))
   const missing = paths.find(path => !existsSync(path))
   if (missing && !mayBeMissing)
     throw new Error(`${missing} does not exist; sources are files and folders, not patterns`)
   const publicVariables = Object.entries(env).filter(([, value]) => !(value instanceof Secret))
   return hashSources({
-    folder: pathIn(options),
+    folder: pathIn(task),
     paths: paths.filter(path => existsSync(path)),
-    result: creates && pathIn(options, creates),
+    excluded: [...listResults(task), ...ignores],
     definition: {
-      inputs: JSON.stringify([String(work), variablesOf(options)]),
-      portable: JSON.stringify([String(work), publicVariables]),
+      inputs: JSON.stringify([definition, variablesOf(task)]),
+      portable: JSON.stringify([definition, publicVariables]),
     },
   })
 }
 
 /** Records the current content of `creates` as the result of a step that has succeeded. */
-async function recordResult(file: string, options: LocalOptions): Promise<void> {
-  if (!options.sources || !hasResult(options)) return
-  const [path, { inputs, result }] = [pathIn(options, options.creates), await readRecord(file)]
-  if (!result || !(await isSameResult(path, result)))
-    await writeRecord(file, { inputs, result: await describeResult(path) })
+async function recordResult(file: string, task: LocalTask): Promise<void> {
+  if (!task.sources || !hasResult(task)) return
+  const paths = listResults(task)
+  const { inputs, result } = await readRecord(file)
+  if (!result || !(await isSameResult(paths, result)))
+    await writeRecord(file, { inputs, result: await describeResult(paths) })
 }
 
-const variablesOf = ({ env = {} }: LocalOptions): Readonly<Record<string, string>> =>
+const variablesOf = ({ env = {} }: Environment): Readonly<Record<string, string>> =>
   Object.fromEntries(
     Object.entries(env).map(([name, value]) => [name, value instanceof Secret ? value.reveal() : value]),
   )
 
-/** Returns the output of the step's commands. */
-async function execute(title: string, options: LocalOptions, work: Work, place: string | undefined): Promise<string> {
+async function executeAndRecord(task: LocalTask, run: Run): Promise<string> {
+  const record = recordFile(task)
   // Hash the inputs first: the build may miss a change that is made while it runs.
-  const [record, inputs] = [recordFile(title, options), (await hashInputs(options, work))?.inputs]
+  const inputs = (await hashInputs(task))?.inputs
   await writeRecord(record, { inputs: unfinished })
+  const output = await task.execute(run).catch(async (error: unknown) => {
+    if (task.creates.length === 0) await writeRecord(record, { inputs: failed })
+    else if (!hasResult(task)) await rm(record, { force: true })
+    throw error
+  })
+  await (inputs ? writeRecord(record, { inputs }) : rm(record, { force: true }))
+  await recordResult(record, task)
+  return output
+}
+
+/** Returns the output of the step's commands. */
+async function runWork(title: string, options: LocalOptions, work: Work, place: string | undefined): Promise<string> {
   const chunks: Buffer[] = []
   const output = () => Buffer.concat(chunks).toString().trimEnd()
   try {
@@ -235,8 +293,6 @@ async function execute(title: string, options: LocalOptions, work: Work, place: 
     await setImmediate()
     if (running.size > 0) throw new Error('its function returned while a command was running: await each command')
   } catch (error) {
-    if (options.creates === undefined) await writeRecord(record, { inputs: failed })
-    else if (!hasResult(options)) await rm(record, { force: true })
     throw new AndamioError({
       code: 'command-failed',
       message: `${title} failed on this machine`,
@@ -246,8 +302,6 @@ async function execute(title: string, options: LocalOptions, work: Work, place: 
       next: 'Fix the error above, then run the same command again.',
     })
   }
-  await (inputs ? writeRecord(record, { inputs }) : rm(record, { force: true }))
-  await recordResult(record, options)
   return output()
 }
 
@@ -260,7 +314,7 @@ function describeFailure(error: unknown): string {
 
 /** A `$` that prints nothing itself, so that its output is redacted like all other output. */
 async function shellFor(
-  options: LocalOptions,
+  options: Environment,
   onOutput: (chunk: Buffer) => void,
   running = new Set<string>(),
 ): Promise<Shell> {
@@ -270,7 +324,7 @@ async function shellFor(
   return $({
     cwd: pathIn(options),
     env: { ...process.env, ...variablesOf(options) },
-    timeout: (options.timeoutSeconds ?? 1800) * 1000,
+    timeout: (options.timeoutSeconds ?? defaultTimeoutSeconds) * 1000,
     quote(word) {
       refusePlaceholders(word)
       return quote(word)
