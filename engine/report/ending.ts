@@ -33,10 +33,11 @@ const hanging = (text: string, { columns }: Display): readonly string[] =>
 
 export function formatEnding(end: RunEnd, tally: Tally, options: EndingOptions): readonly string[] {
   const warnings = warningsToRepeat(end, tally)
+  const advice = adviceLines(warnings, options)
+  const summary = paragraph([...summaryLines(tally, options), ...noteLines(end, tally, options)])
   return [
     ...(options.recap ? recap(end, tally, options) : []),
-    ...adviceLines(warnings, options),
-    ...paragraph([...summaryLines(tally, options), ...noteLines(end, tally, options)]),
+    ...(tally.check ? [...summary, ...advice] : [...advice, ...summary]),
     ...fatalLines(warnings, options),
     ...(tally.check ? plannedLossLines(end, tally, options) : []),
     ...blockerLines(tally, options),
@@ -145,8 +146,11 @@ function commandLines(end: RunEnd, tally: Tally, { style, columns }: Display): r
 /** One line, however narrow the terminal is, because scripts read its first words. */
 function lastLine(end: RunEnd, tally: Tally, display: Display): string {
   const { style } = display
-  const verdict = describeVerdict(end, tally, display)
-  const fatal = new Set(tally.notices.filter(isFatal).map(({ text }) => text)).size
+  const count = (notices: readonly Notice[]) => new Set(notices.map(({ text }) => text)).size
+  const fatal = count(tally.notices.filter(isFatal))
+  const isPlan = tally.check && hasSucceeded(end) && Object.values(tally.checks).every(number => number === 0)
+  const advice = isPlan ? count(warningsToRepeat(end, tally).filter(notice => !isFatal(notice))) : 0
+  const verdict = describeVerdict(end, tally, display) + (advice > 0 ? `; ${counted(advice, 'warning')}` : '')
   if (fatal > 0) return style.bad(`${verdict}; ${counted(fatal, 'thing')} will not work`)
   const isBad = !hasSucceeded(end) || entriesOf(tally, 'blocker').length > 0
   const paint = isBad ? style.bad : end.exit === 0 ? style.good : style.bold

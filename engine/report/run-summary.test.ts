@@ -59,10 +59,12 @@ it.each(['check', 'sideBySide'] as const)(
     const lines = stream.text.split('\n')
     expect(lines.slice(0, -25).join()).toContain(early.text)
     expect(lines.slice(0, -25).join()).not.toContain('App shop')
-    expect(lines.slice(-25).filter(line => /The key|http:/.test(line))).toEqual([
-      '  ! The key expires.',
-      '  http://10.0.0.5:30080',
-    ])
+    const [warning, url] = ['  ! The key expires.', '  http://10.0.0.5:30080']
+    const isPlan = name === 'check'
+    expect(lines.slice(-25).filter(line => /The key|http:/.test(line))).toEqual(
+      isPlan ? [url, warning] : [warning, url],
+    )
+    expect(lines.at(-2)?.includes('; 1 warning (')).toBe(isPlan)
   },
 )
 
