@@ -119,6 +119,10 @@ function withData(
   }
 }
 
+/** Words of andamio's own messages. A mask in place of one would garble the message, and give the value away. */
+const commonWord =
+  /^(password|passphrase|secret|token|credentials|database|cluster|service|server|client|storage|volume|registry|container|kubernetes|docker|default|example|private|public|admin|andamio)s?$/i
+
 /**
  * Plans and diffs never show a Secret's data, but a failing pod may log it. An env file also has values such as `true` or
  * `postgres`, and masking those would garble the names of objects and files.
@@ -127,7 +131,8 @@ function maskInLogs(data: ReadonlyMap<string, Buffer>, publicText: string): void
   for (const [key, bytes] of data) {
     const value = bytes.toString().trim()
     const minLength = /pass|pwd|secret|token|key/i.test(key) ? 6 : 16
-    if (value.length >= minLength && isUtf8(bytes) && !publicText.includes(value)) new Secret(value).reveal()
+    const isPublic = publicText.includes(value) || commonWord.test(value)
+    if (value.length >= minLength && isUtf8(bytes) && !isPublic) new Secret(value).reveal()
   }
 }
 

@@ -23,6 +23,7 @@ import { type AnySystem, systemsFact, systemsOf } from '../../kube/systems/syste
 import { platformOf } from '../../roles/images/role.ts'
 import { labObjects } from '../../roles/manifests/role.ts'
 import type { App } from '../apps/app.ts'
+import { findClusterObjects } from './cluster-objects.ts'
 import { reportFindings, throwFileErrors } from './lab-findings.ts'
 import { type AppImageUse, describeOrigins, listImageUses } from './lab-images.ts'
 import { systems } from './lab-systems.ts'
@@ -131,14 +132,19 @@ function lintOwnObjects(catalog: Catalog, { lab, apps, known, app }: Files): rea
   const names = app ? [app] : known.filter(system => !systems.includes(system)).map(({ name }) => name)
   const own = catalog.objects.filter(({ bundle }) => names.includes(bundle.system ?? ''))
   const kubernetesVersion = desiredVersion(inventoryView(lab, ''))
-  return lint(catalog, own, {
+  const appNames = Object.keys(lab.apps ?? {})
+  const findings = lint(catalog, own, {
     kubernetesVersion,
     nodes: planNodes(lab.hosts),
-    apps: Object.keys(lab.apps ?? {}),
+    apps: appNames,
     serviceSubnet: expectedServiceSubnet(lab),
     buildOf: buildsOf(apps),
     outsideNetworks: lab.hosts.flatMap(({ vars }) => stringsAt(vars, `${roles.serviceNetwork.name}.except`)),
+    // A Corefile in the inventory may define Docker's names.
+    lacksDockerDesktop:
+      ['local', 'ec2'].includes(lab.provider) && !JSON.stringify(lab.vars).includes('docker.internal'),
   })
+  return [...findings, ...findClusterObjects(catalog, own, appNames)]
 }
 
 const buildsOf =

@@ -13,7 +13,7 @@ import { type Finding, mergeRepeats, placeOf } from '../../kube/manifest/lint/fi
 import { readText } from '../../kube/manifest/read/files.ts'
 import { assertNoMistakes } from '../../kube/manifest/read/parsed.ts'
 import { type AppImageUse, isLoaded } from './lab-images.ts'
-import { findUnavailableImages, selectExternalImages } from './lab-registries.ts'
+import { findLocalhostImages, findUnavailableImages, selectExternalImages } from './lab-registries.ts'
 import { findResourceShortage } from './resource-requests.ts'
 
 const listInvalid = (findings: readonly Finding[]): readonly Failure[] =>
@@ -148,6 +148,13 @@ export function reportFindings(
   unbuilt: Unbuilt = new Map(),
 ) {
   let isNew = false
+  // An image under `pull:` is not among the unbuilt ones.
+  const listUnpullable = (run: Run) =>
+    findLocalhostImages(
+      run,
+      images.filter(({ written }) => unbuilt.has(written)),
+      objects,
+    )
 
   const first = step('Check the manifests against the inventory', async run => {
     isNew = !hasHosts(run)
@@ -158,7 +165,7 @@ export function reportFindings(
       : certainShortage
     if (shortage) run.emit(toNotice(run.lab.file, `${shortage.message}: ${shortage.cause}`, shortage.next ?? ''))
     const known = isNew
-      ? [...(await findUnavailableImages(run, images)), ...listValid(findings)]
+      ? [...(await findUnavailableImages(run, images)), ...listUnpullable(run), ...listValid(findings)]
       : findings.filter(({ isResolved }) => !isResolved)
     report(run, known, isNew ? unbuilt : undefined)
     const fatalShortages = certainShortage && !isOvercommitted ? [certainShortage] : []
@@ -168,8 +175,8 @@ export function reportFindings(
   })
 
   const beforeApply = step('Check the manifests against the cluster', async run => {
-    const clusterDependent = findings.filter(({ isResolved }) => isResolved)
     if (isNew) return
+    const clusterDependent = [...listUnpullable(run), ...findings.filter(({ isResolved }) => isResolved)]
     const known =
       clusterDependent.length + selectExternalImages(run, images).length > 0
         ? await confirmWithCluster(run, clusterDependent, images)

@@ -90,6 +90,45 @@ export async function findUnavailableImages(
   })
 }
 
+/**
+ * Images of `localhost` that are neither built nor loaded. The author's machine had a registry there, and a node has
+ * none, unless the user has prepared the hosts, or a pod or a Service of the lab takes that port.
+ */
+export function findLocalhostImages(
+  run: Run,
+  uses: readonly AppImageUse[],
+  objects: readonly AnyObject[],
+): readonly Finding[] {
+  const { lab, stateFolder } = run
+  const local = uses.filter(
+    ({ reference, dockerfile, isNeeded }) => isNeeded && !dockerfile && /^(localhost|127\.0\.0\.1)[:/]/.test(reference),
+  )
+  if (local.length === 0 || lab.provider === 'static' || lab.roles) return []
+  const pods = objects.map(podSpecOf)
+  const ports = [
+    ...objects.flatMap(object => valuesAt(object, 'spec.ports.nodePort')),
+    ...pods.flatMap(pod =>
+      valuesAt(pod, `containers.ports.${fieldAt(pod, ['hostNetwork']) ? 'containerPort' : 'hostPort'}`),
+    ),
+  ]
+  const { registries } = readAccess(run.view(run.hostsIn('cluster')[0] ?? sharedTarget))
+  const loaded = listLoadedNames(stateFolder)
+  return local.flatMap((use): Finding | [] => {
+    const { declared, path, written, reference } = use
+    const registry = registryOf(reference)
+    if (isLoaded(use, loaded) || registry in registries || ports.includes(Number(registry.split(':')[1]))) return []
+    return {
+      declared,
+      path,
+      unknownImage: written,
+      message: `${written} cannot be pulled: nothing builds it, and no node has a registry at ${registry}`,
+      next: `Build it under apps.${declared.bundle.name}: \`images: { ${JSON.stringify(repositoryOf(written))}: FOLDER }\``,
+      severity: 'error',
+      isResolved: async reader => (await selectMissing(run, [use], reader)).length === 0,
+    }
+  })
+}
+
 /** A lab with its own copies of both package repositories counts as air-gapped, and contacts no public server. */
 function isAirGapped({ source, vars }: LabHosts): boolean {
   const origins = originsFrom(vars.upstream)

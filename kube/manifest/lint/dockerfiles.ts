@@ -5,9 +5,9 @@ import { AndamioError, errorIf } from '../../../engine/errors.ts'
 import { type AppImage, type ImageBuild, readBuild } from '../../images/context.ts'
 import { listContext } from '../../images/context-files.ts'
 import type { Instruction } from '../../images/dockerfile.ts'
-import type { Declared } from '../catalog.ts'
+import type { Catalog, Declared } from '../catalog.ts'
 import { fieldAt, type ParsedObject, showPath } from '../read/parsed.ts'
-import { containerFields, type Field } from '../references.ts'
+import { containerFields, type Field, fieldsAt, valuesAt } from '../references.ts'
 import type { Finding } from './finding.ts'
 import { startsPods } from './placement.ts'
 
@@ -120,6 +120,50 @@ function listFiles(build: ImageBuild, sources: readonly string[]): readonly stri
     return []
   }
 }
+
+/** Probes of a built image on a port that neither the manifests, nor the Dockerfile, nor its sources name. */
+export const findMisdirectedProbes = (
+  catalog: Catalog,
+  objects: readonly Declared[],
+  buildOf: BuildOf,
+): readonly Finding[] =>
+  objects.flatMap(declared =>
+    containerFields(declared.object).flatMap((container): Finding | [] => {
+      const { object, id, bundle } = declared
+      const declaredPorts = valuesAt(container.value, 'ports.containerPort')
+      const probes = ['liveness', 'startup', 'readiness'].flatMap(kind =>
+        ['httpGet', 'tcpSocket', 'grpc']
+          .flatMap(method => fieldsAt([container], `${kind}Probe.${method}.port`))
+          .filter(({ value }) => typeof value === 'number' && !declaredPorts.includes(value))
+          .map(field => ({ ...field, kind })),
+      )
+      const dockerfile =
+        probes[0] && declaredPorts[0] ? readDockerfileOf(buildOf(declared, imageOf(container))) : undefined
+      if (!dockerfile) return []
+      const settings = [
+        dockerfile.instructions.map(({ text }) => text),
+        ['ports', 'env', 'command', 'args'].map(field =>
+          fieldsAt(containerFields(object), field).map(({ value }) => value),
+        ),
+        catalog.ofKind('ConfigMap').flatMap(other => (other.bundle === bundle ? [other.object.data] : [])),
+      ]
+      const numbers: readonly string[] = JSON.stringify(settings).match(/\d+/g) ?? []
+      const probe = probes.find(
+        ({ value }) =>
+          !numbers.includes(String(value)) && !mayListenOn(dockerfile.build, Number(value), bundle.documents),
+      )
+      if (!probe) return []
+      const effect =
+        probe.kind === 'readiness' ? 'the pod never becomes ready' : 'the container is restarted again and again'
+      return {
+        declared,
+        path: probe.path,
+        message: `${id} has a ${probe.kind} probe on the port ${probe.value}, but its container declares only ${declaredPorts.join(', ')}`,
+        next: `Write \`port: ${declaredPorts[0]}\`. If nothing listens on ${probe.value}, ${effect}.`,
+        severity: 'warning',
+      }
+    }),
+  )
 
 const maxSourceBytes = 256 * 1024
 

@@ -39,12 +39,21 @@ export function mergeRepeats(findings: readonly Finding[]): readonly Finding[] {
   ])
   return [...groups.values()].map(group => {
     const [first, ...rest] = group as readonly [Finding, ...Finding[]]
-    const others = rest.filter(({ message }) => message !== first.message)
-    if (others.length === 0) return first
-    const named = others.slice(0, maxNamed).map(other => `${subject.exec(other.message)} (${placeOf(other)})`)
-    const more = others.length > maxNamed ? ` and ${others.length - maxNamed} more` : ''
-    return { ...first, message: `${first.message}. The same applies to ${named.join(', ')}${more}` }
+    return withOthers(
+      first,
+      rest.filter(({ message }) => message !== first.message),
+    )
   })
+}
+
+/** The first finding, whose message also names the objects of the others. */
+export function withOthers(first: Finding, others: readonly Finding[]): Finding {
+  if (others.length === 0) return first
+  const named = others
+    .slice(0, maxNamed)
+    .map(other => `${subject.exec(other.message) ?? other.declared.id} (${placeOf(other)})`)
+  const more = others.length > maxNamed ? ` and ${others.length - maxNamed} more` : ''
+  return { ...first, message: `${first.message}. The same applies to ${named.join(', ')}${more}` }
 }
 
 /**

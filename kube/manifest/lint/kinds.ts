@@ -6,7 +6,7 @@ import { groupOf, type ObjectRef } from '../../api/objects.ts'
 import type { ClusterReader } from '../../api/reader.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { fieldAt } from '../read/parsed.ts'
-import { stringsAt, valuesAt } from '../references.ts'
+import { podSpecOf, stringsAt, valuesAt } from '../references.ts'
 import type { Finding } from './finding.ts'
 import { mayCreateObjects } from './services.ts'
 import { findCreators } from './unresolved.ts'
@@ -57,7 +57,12 @@ export function findUnknownKinds(
       path: ['kind'],
       message: `${declared.id}${more} cannot be applied: nothing in the lab defines the kind${kinds.length > 1 ? 's' : ''} ${names.join('; ')}`,
       next: needsOperator(declared)
-        ? adviseOnOperators(kinds, dependentFindings, isApp(declared) ? declared.bundle.name : undefined)
+        ? adviseOnOperators(
+            kinds,
+            dependentFindings,
+            findVolumeUsers(catalog, group),
+            isApp(declared) ? declared.bundle.name : undefined,
+          )
         : adviseOnVersion(declared, catalog),
       severity: 'error',
       isResolved: async reader => (await Promise.all(kinds.map(kind => isServed(reader, kind)))).every(Boolean),
@@ -75,6 +80,14 @@ function wouldResolve({ ref, object }: Declared, { missing: [kind, name] = [], d
   return `${kind === 'containers' ? declared.ref.name : name}-`.startsWith(`${ref.name}-`)
 }
 
+/** The workloads with a CSI volume that names one of these objects, such as a SecretProviderClass. */
+const findVolumeUsers = (catalog: Catalog, objects: readonly Declared[]): readonly Declared[] =>
+  catalog.objects.filter(({ object, ref }) =>
+    valuesAt(podSpecOf(object), 'volumes.csi.volumeAttributes')
+      .flatMap(attributes => Object.values(attributes ?? {}))
+      .some(name => objects.some(other => other.ref.name === name && other.ref.namespace === ref.namespace)),
+  )
+
 function adviseOnVersion({ ref }: Declared, catalog: Catalog): string {
   const served = valuesAt(catalog.crdOf(ref)?.object, 'spec.versions').findLast(version => fieldAt(version, ['served']))
   return served
@@ -85,6 +98,7 @@ function adviseOnVersion({ ref }: Declared, catalog: Catalog): string {
 function adviseOnOperators(
   kinds: readonly ObjectRef[],
   dependentFindings: readonly Finding[],
+  volumeUsers: readonly Declared[],
   app: string | undefined,
 ): string {
   const groups = [...new Set(kinds.filter(({ kind }) => !externalSecretKind.test(kind)).map(groupOf))]
@@ -101,7 +115,10 @@ function adviseOnOperators(
   )
   const supply = lost.some(name => name.startsWith('Secret ')) ? '; supply a Secret under `secrets`' : ''
   const consequence =
-    lost.length > 0 ? `Then nothing makes ${lost.join(', ')}${supply}` : 'The app then runs without those objects'
+    [
+      ...(lost.length > 0 ? [`Then nothing makes ${lost.join(', ')}${supply}`] : []),
+      ...volumeUsers.map(({ id }) => `${id} then needs another volume in place of its CSI volume`),
+    ].join('. ') || 'The app then runs without those objects'
   const omit = `\`omit: [${[...new Set(kinds.map(({ kind }) => kind))].join(', ')}]\``
   return [
     ...additions,

@@ -8,11 +8,12 @@ import { fieldAt } from '../read/parsed.ts'
 import { valuesAt } from '../references.ts'
 import { findAutoscalersWithoutRequests } from './autoscalers.ts'
 import { findDatabaseProblems } from './databases.ts'
-import { type BuildOf, findMissingPrograms } from './dockerfiles.ts'
+import { type BuildOf, findMisdirectedProbes } from './dockerfiles.ts'
 import type { Finding } from './finding.ts'
 import { findGatewayProblems, findHostClashes } from './gateways.ts'
 import { findUnknownKinds } from './kinds.ts'
 import { findUnschedulable, type PlannedNode } from './placement.ts'
+import { findProgramProblems } from './programs.ts'
 import { convertCrdSchema, type Definitions, loadDefinitions } from './schemas.ts'
 import { findBrokenRewrites, findEarlyHooks, findUnmatchedSelectors } from './services.ts'
 import { findUnresolved } from './unresolved.ts'
@@ -29,6 +30,8 @@ interface Lab {
   readonly buildOf?: BuildOf
   /** Networks in the Service range that belong to machines outside the lab. */
   readonly outsideNetworks?: readonly string[]
+  /** No Docker Desktop runs the hosts, or answers their DNS queries. */
+  readonly lacksDockerDesktop?: boolean
 }
 
 /** Returns findings about `objects`. Their references are resolved in the whole catalog. */
@@ -42,6 +45,7 @@ export function lint(
     serviceSubnet = defaultServiceSubnet,
     buildOf = () => undefined,
     outsideNetworks = [],
+    lacksDockerDesktop = false,
   }: Lab,
 ): readonly Finding[] {
   if (objects.length === 0) return []
@@ -76,8 +80,9 @@ export function lint(
     ...findAutoscalersWithoutRequests(catalog, objects),
     ...findBrokenRewrites(objects),
     ...findEarlyHooks(catalog, objects),
-    ...findMissingPrograms(objects, buildOf),
-    ...findVariableProblems(catalog, objects, buildOf, { serviceSubnet, outsideNetworks }),
+    ...findProgramProblems(objects, buildOf),
+    ...findMisdirectedProbes(catalog, objects, buildOf),
+    ...findVariableProblems(catalog, objects, buildOf, { serviceSubnet, outsideNetworks, lacksDockerDesktop }),
   ]
 }
 

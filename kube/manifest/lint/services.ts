@@ -4,6 +4,7 @@ import { errorIf } from '../../../engine/errors.ts'
 import { kindOf } from '../../api/kinds.ts'
 import { type AnyObject, groupOf, keyOf, type ObjectRef } from '../../api/objects.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
+import { ownerLabel } from '../ownership.ts'
 import { fieldAt, type Mapping } from '../read/parsed.ts'
 import {
   containerFields,
@@ -196,12 +197,20 @@ function adviseOnSelector({ ref, file, bundle }: Declared, selector: Mapping, wo
   if (elsewhere) return `For the pods of ${elsewhere.id}, write \`namespace: ${elsewhere.ref.namespace}\`.`
   const suggestion =
     own.find(workload => ref.name.startsWith(workload.ref.name)) ?? own.find(workload => workload.file === file)
-  return suggestion ? adviseToSelect(suggestion) : 'Select the labels of a pod template, or add the workload.'
+  return suggestion
+    ? adviseToSelect(suggestion, mappingAt(selector, 'matchLabels'))
+    : 'Select the labels of a pod template, or add the workload.'
 }
 
-function adviseToSelect({ id, object }: Declared): string {
-  const labels = Object.entries(podLabelsOf(object)).map(pair => pair.join(': '))
-  return `For the pods of ${id}, select \`{ ${labels.join(', ')} }\`.`
+const showLabels = (labels: readonly (readonly unknown[])[]): string =>
+  `{ ${labels.map(pair => pair.join(': ')).join(', ')} }`
+
+function adviseToSelect({ id, object, ref }: Declared, wanted: Mapping): string {
+  const labels = Object.entries(podLabelsOf(object)).filter(([name]) => name !== ownerLabel)
+  if (labels.length > 0) return `For the pods of ${id}, select \`${showLabels(labels)}\`.`
+  const metadata = ref.kind === 'Pod' ? 'its `metadata`' : 'the `metadata` of its pod template'
+  const selected = Object.entries(wanted)
+  return `${id} has no labels: add ${selected.length > 0 ? `\`labels: ${showLabels(selected)}\`` : 'the selected ones'} to ${metadata}.`
 }
 
 const portFields = [
@@ -244,7 +253,7 @@ function findUndeclaredPorts(
       path: wrong[0].path,
       message: `${id} targets the port${wrong.length > 1 ? 's' : ''} ${wrong.map(({ port }) => port).join(', ')}, which ${workload.id} does not declare`,
       next: selectsWrongWorkload
-        ? adviseToSelect(sameNamed)
+        ? adviseToSelect(sameNamed, mappingAt(object, 'spec.selector'))
         : `Write \`targetPort: ${listDeclaredPorts([workload])[0] ?? 'NUMBER'}\`, or add the port to the container's \`ports\` if it listens there.`,
       severity: errorIf(areAllClosed && wrong.some(({ port }) => typeof port === 'string')),
     },

@@ -178,11 +178,22 @@ function showEntryLine({ ref, path }: Use, { bundle }: Declared, key?: string): 
 /** Comparing a name with more candidates than this takes too long if many are missing. */
 const maxCandidates = 100
 
+/** Whether an object is in the namespace `default` only because neither its file nor its app names one. */
+const namesNoNamespace = ({ bundle, place, ref }: Declared): boolean =>
+  !bundle.namespace &&
+  ref.namespace === 'default' &&
+  bundle.documents.some(
+    ({ object: { kind, metadata }, ...other }) =>
+      other.place === place && kind === ref.kind && metadata.name === ref.name && !metadata.namespace,
+  )
+
 function adviseOnMissing(use: Use, ofKind: readonly Declared[], isApp: boolean): string {
   const { ref, declared } = use
   const sameNamed = ofKind.find(other => other.ref.name === ref.name)
   if (sameNamed && use.address)
     return `${sameNamed.id}, at ${sameNamed.place}, is in another namespace: write the host ${ref.name}.${sameNamed.ref.namespace}.svc`
+  if (sameNamed?.bundle === declared.bundle && isApp && ref.namespace === 'default' && namesNoNamespace(declared))
+    return `${sameNamed.id}, at ${sameNamed.place}, is in another namespace. Write under apps.${declared.bundle.name}: \`namespace: ${sameNamed.ref.namespace}\`, which acts like \`kubectl apply -n\`. Or give both objects the same namespace.`
   const names = ofKind.flatMap(other => (other.ref.namespace === ref.namespace ? [other.ref.name] : []))
   const suggestion =
     closest(ref.name, names.slice(0, maxCandidates), 2) ??

@@ -9,7 +9,7 @@ import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { fieldAt } from '../read/parsed.ts'
 import { containerFields, type Field, fieldsAt, podSpecOf, stringsAt, valuesAt } from '../references.ts'
 import { type BuildOf, type Dockerfile, imageOf, readDockerfileOf } from './dockerfiles.ts'
-import type { Finding } from './finding.ts'
+import { type Finding, withOthers } from './finding.ts'
 import { startsPods } from './placement.ts'
 import { mappingAt } from './selectors.ts'
 import { type Address, browserVariable, listVariables, readAddress, selects } from './services.ts'
@@ -23,6 +23,7 @@ interface Scope {
   readonly dockerfile: Dockerfile | undefined
   readonly serviceSubnet: string
   readonly outsideNetworks: readonly string[]
+  readonly lacksDockerDesktop: boolean
 }
 
 /** Findings with the same `cause`, such as a value of a shared ConfigMap, are merged. */
@@ -32,7 +33,7 @@ export function findVariableProblems(
   catalog: Catalog,
   objects: readonly Declared[],
   buildOf: BuildOf,
-  networks: Pick<Scope, 'serviceSubnet' | 'outsideNetworks'>,
+  networks: Pick<Scope, 'serviceSubnet' | 'outsideNetworks' | 'lacksDockerDesktop'>,
 ): readonly Finding[] {
   const problems = objects
     .filter(({ object }) => startsPods(object))
@@ -50,9 +51,13 @@ export function findVariableProblems(
         ].flatMap(find => [...find(scope)])
       }),
     )
-  return [...indexBy(problems, ({ cause }) => [cause]).values()].flatMap(
-    group => group.find(isError) ?? group.slice(0, 1),
-  )
+  return [...indexBy(problems, ({ cause }) => [cause]).values()].flatMap(group => {
+    const [first, ...rest] = group.some(isError) ? group.filter(isError) : group
+    if (!first) return []
+    const others = new Map(rest.map(other => [other.declared, other]))
+    others.delete(first.declared)
+    return withOthers(first, [...others.values()])
+  })
 }
 
 /** Whether `envFrom` defines a variable, or may. */
@@ -123,7 +128,7 @@ function* findServiceLinks({ catalog, declared, container, variables }: Scope): 
 }
 
 const minikubeHost = /^(192\.168\.(49\.2|58\.2|(59|99)\.10\d)|host\.minikube\.internal)$/
-/** Only Docker Desktop resolves these. It may run the lab's hosts, so they are no certain error. */
+/** Only Docker Desktop resolves these. It may run the lab's hosts, or answer their DNS queries. */
 const dockerHost = /^(host|gateway)\.docker\.internal$/
 const placeholder = /^<.+>$|^(your|replace|change)[-_]?(me\b|.*(ip|host|address|url)$)/i
 
@@ -155,7 +160,7 @@ function* findUnreachableAddresses(scope: Scope): Iterable<VariableFinding> {
         ...finding,
         message: `${declared.id} has ${host} in ${variable}, which is ${unreachableReason}`,
         next: adviceOnForeignHost,
-        severity: errorIf(isDataStore && !dockerHost.test(host)),
+        severity: errorIf(isDataStore && (scope.lacksDockerDesktop || !dockerHost.test(host))),
       }
     const api = apiServiceAddress(scope.serviceSubnet)
     if (!isInServiceRange(host, scope) || [api, dnsServiceAddress(scope.serviceSubnet)].includes(host)) continue

@@ -5,7 +5,16 @@ import { type AnyObject, keyOf } from '../../api/objects.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { parseQuantity } from '../quantity.ts'
 import { type FieldPath, fieldAt } from '../read/parsed.ts'
-import { claimFields, containerFields, type Field, fieldsAt, podFields, stringsAt, valuesAt } from '../references.ts'
+import {
+  claimFields,
+  containerFields,
+  type Field,
+  fieldsAt,
+  podFields,
+  podSpecOf,
+  stringsAt,
+  valuesAt,
+} from '../references.ts'
 import type { Finding } from './finding.ts'
 import {
   hostnameLabel,
@@ -162,24 +171,41 @@ const cloudDriver = /\.(aws\.com|azure\.com|gke\.io|digitalocean\.com)$/
 /** `path` leads to the spec of a PersistentVolume, or to a volume of a pod. */
 function findCloudDisk(catalog: Catalog, declared: Declared, path: FieldPath, user: Declared): readonly Finding[] {
   const source = fieldAt(declared.object, path)
-  const driver = stringsAt(source, 'csi.driver').find(name => cloudDriver.test(name))
+  const [driver] = stringsAt(source, 'csi.driver')
   const type = driver ? 'csi' : cloudTypes.find(name => fieldAt(source, [name]))
-  if (!type || catalog.ofKind('CSIDriver').length > 0) return []
+  const isOfCloud = !driver || cloudDriver.test(driver)
+  if (!type || (isOfCloud ? catalog.ofKind('CSIDriver').length > 0 : mayInstallDriver(catalog, driver))) return []
+  // The kubelet skips a volume that no container mounts.
+  const isMounted =
+    declared !== user ||
+    fieldsAt(containerFields(user.object), 'volumeMounts.name').some(({ value }) => value === fieldAt(source, ['name']))
   return [
     {
       declared,
       path: [...path, type],
-      message: `${user.id} cannot start: it uses a cloud volume (${driver ?? type}), and the lab has no driver for it`,
+      message: `${user.id} cannot start: it uses a ${isOfCloud ? 'cloud' : 'CSI'} volume (${driver ?? type}), and the lab has no driver for it`,
       next:
         declared === user
-          ? 'Mount a PersistentVolumeClaim in its place.'
+          ? `Mount ${isOfCloud ? 'a PersistentVolumeClaim in its place' : 'a Secret, ConfigMap or PersistentVolumeClaim in its place, or add the driver as an app'}.`
           : `Remove this PersistentVolume, and any \`volumeName\` or empty \`storageClassName\` of its claim: the lab then provisions a volume.`,
-      severity: errorIf(startsPods(user.object)),
-      isResolved: async reader =>
-        (await reader.list({ apiVersion: 'storage.k8s.io/v1', kind: 'CSIDriver' })).length > 0,
+      severity: errorIf(startsPods(user.object) && isMounted),
+      async isResolved(reader) {
+        const list = (kind: string) => reader.list({ apiVersion: 'storage.k8s.io/v1', kind })
+        if ((await list('CSIDriver')).some(({ metadata }) => isOfCloud || metadata.name === driver)) return true
+        return (await list('CSINode')).some(({ spec }) => stringsAt(spec, 'drivers.name').includes(driver ?? ''))
+      },
     },
   ]
 }
+
+/** A driver needs no CSIDriver object if its node plugin registers with the kubelet, and an operator may create both. */
+const mayInstallDriver = (catalog: Catalog, driver: string): boolean =>
+  catalog.ofKind('CSIDriver').some(({ ref }) => ref.name === driver) ||
+  (catalog.objects.some(({ object }) =>
+    stringsAt(podSpecOf(object), 'volumes.hostPath.path').some(path => path.includes('plugins_registry')),
+  ) &&
+    catalog.ofKind('CSIDriver').length === 0) ||
+  ['csidrivers', 'daemonsets', '*'].some(name => findCreators(catalog).has(name))
 
 /** Docker Desktop and minikube share these folders of a laptop with their node. */
 const homeFolder = /^(\/(Users|home|hosthome|host_mnt|run\/desktop|mnt\/[c-e])\/|[A-Za-z]:)/
