@@ -5,6 +5,7 @@ import { RunBuilder } from './samples/run-builder.ts'
 import { Sink } from './samples/sink.ts'
 
 type Result = Partial<ResourceEnd>
+type Options = Partial<Record<'check' | 'verbose' | 'diff', boolean>>
 const folder = { path: '/srv/a', isLast: false }
 const created = (id: string, kind = 'file'): Result => ({
   id,
@@ -17,7 +18,7 @@ const last: Result = { outcome: 'ok', folder: { ...folder, isLast: true } }
 const parts = [created('/srv/a/d', 'directory'), created('/srv/a/d/1'), created('/srv/a/d/2'), updated]
 
 /** The lines of a play in which both hosts have these results. */
-function report(results: readonly Result[], { check = false, ...options } = {}): readonly string[] {
+function report(results: readonly Result[], { check = false, ...options }: Options = {}): readonly string[] {
   const hosts = ['w1', 'w2']
   const run = new RunBuilder()
     .emit({ type: 'run.start', playbook: 'up', lab: 'l', inventory: 'i', check, hosts })
