@@ -2,7 +2,9 @@
 # The task sheet is file-manager.md.
 name: file-manager
 title: A distributed file manager
-replaces: [be707505b6c575b69f2c7818ede2a603a96bf67466d4653c0011ec559bdea9d8] # andamio 0.5.0
+replaces:
+  - be707505b6c575b69f2c7818ede2a603a96bf67466d4653c0011ec559bdea9d8 # andamio 0.5.0
+  - 7bbff5febaa195ef297a4bf1702e3d60c8f9642d484483b2b66dec535c912e6e # andamio 0.6.0 to 0.8.0
 checks:
   # The lab: 1 point
   - id: nodes
@@ -45,12 +47,9 @@ checks:
     expect: { spec.selector.app: server, spec.ports.nodePort: 32001 }
     hint: The Service needs type NodePort and nodePort 32001.
   - id: reachable
-    title: Both ports accept connections on every node
+    title: Both NodePorts lead to pods that listen
     points: 1
-    on: cluster
-    run: |
-      address=$(hostname -I | cut -d ' ' -f 1)
-      timeout 10 bash -c "exec 3<>/dev/tcp/$address/32001 4<>/dev/tcp/$address/32002"
+    nodePorts: [32001, 32002]
     hint: Compare the targetPort of each Service with the port on which its pods listen.
 
   # Advanced 1: 2 points

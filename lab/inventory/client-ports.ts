@@ -4,7 +4,8 @@ import { sharedTarget } from '../../engine/play/steps/hosts.ts'
 import { cluster, pickControlPlane } from '../../kube/api/cluster.ts'
 import type { Service } from '../../kube/api/objects.ts'
 import { loadBalancerHostOf } from '../../roles/load-balancer/role.ts'
-import { systemsIn } from './lab-systems.ts'
+import { ownerLabelOf, ownerOf } from '../../kube/manifest/ownership.ts'
+import { systems, systemsIn } from './lab-systems.ts'
 import { type WebAccess, withBrowserUrls } from './web-names.ts'
 
 /** A TCP port that clients and browsers use. */
@@ -50,6 +51,25 @@ export function clientPorts(run: Run, services: readonly Service[]): readonly Cl
     })),
   )
   return [...hostPorts, ...nodePorts]
+}
+
+/** Whether the Service is part of the cluster or of a system that andamio ships, and not the user's. */
+export const isBundled = (lab: Pick<Run['lab'], 'name'>, service: Service): boolean =>
+  serviceName(service) === 'kube-system/kube-dns' ||
+  systems.some(({ name }) => ownerOf(lab.name, name) === ownerLabelOf(service))
+
+/** With `externalTrafficPolicy: Local`, a node without a pod of the Service drops requests, like a firewall. */
+const answersOnEveryNode = ({ spec }: Service): boolean => spec.externalTrafficPolicy !== 'Local'
+
+/** The ports that andamio may open a connection to, to find out whether a firewall is in the way. */
+export const listTestablePorts = (run: Run, services: readonly Service[]): readonly ClientPort[] =>
+  clientPorts(run, services.filter(service => isBundled(run.lab, service) && answersOnEveryNode(service)))
+
+/** Whether this machine reaches the NodePorts of a node without `forward`. Connects only to a bundled one. */
+export async function isNodePortDirect(run: Run, node: string, services: readonly Service[]): Promise<boolean> {
+  if (!run.ports.hasOwnAddress(node)) return false
+  const sample = listTestablePorts(run, services).findLast(({ description }) => description.includes('/'))
+  return sample === undefined || run.ports.isDirect(sample.target, sample.port)
 }
 
 const findUrls = (hint: string): readonly string[] => hint.match(/https?:\/\/[^\s,]+/g) ?? []

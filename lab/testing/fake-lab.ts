@@ -3,7 +3,6 @@
 import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { PassThrough } from 'node:stream'
 import { promisify } from 'node:util'
 import { LossGate } from '../../engine/play/consent/loss-gate.ts'
 import { inventoryView } from '../../engine/play/roles/role.ts'
@@ -56,7 +55,7 @@ function application(namespace: string, name: string, labels: Record<string, str
     {
       apiVersion: 'v1',
       kind: 'Pod',
-      metadata: { namespace, name: `${name}-1`, labels, ownerReferences },
+      metadata: { namespace, name: `${name}-1`, uid: `uid-${name}`, labels, ownerReferences },
       spec: { nodeName, containers },
       status: { phase: 'Running', podIP: '10.244.1.2', conditions: ready },
     },
@@ -152,12 +151,19 @@ export class FakeLab {
     if (this.found.get(host)?.is !== 'running') return unknown(`${host} is stopped`)
     if (script.includes('member list')) return present(this.etcd)
     if (script.includes('alarm list')) return present(this.alarms)
+    if (script.includes('/cgroup')) return present(this.#listSockets())
     if (script.startsWith('df ')) return present(this.disks.get(host) ?? '')
     if (!['/var/lib/etcd/member', restartAnnotation].some(text => script.includes(text))) return absent
     const ROOT = this.path(host, '')
     const inRoot = script.replace(/(?<=[ '])\/(etc|var|proc)\//g, `${ROOT}$&`)
     const env = { ROOT, PATH: `${this.folder}/bin:${process.env.PATH}` }
     return present((await promisify(execFile)('sh', ['-c', inRoot], { env })).stdout.replaceAll(ROOT, ''))
+  }
+
+  /** In the format of /proc/net/tcp: proc_net_tcp(5) and the kernel's Documentation/networking/proc_net_tcp.rst. */
+  #listSockets(): string {
+    const hex = (port: number): string => port.toString(16).toUpperCase().padStart(4, '0')
+    return ['pod uid-web', ...this.openPorts.map(port => `   0: 00000000:${hex(port)} 00000000:0000 0A `)].join('\n')
   }
 
   #answer<T>(request: string, answer: () => T): Promise<T> {
@@ -175,10 +181,6 @@ export class FakeLab {
     }
     const patch = (ref: ObjectRef, change: unknown) =>
       this.#answer(`patch ${ref.kind}`, () => this.edit(ref.kind, ref.name, change))
-    const forward = async (_: string, port: number) => {
-      if (!this.openPorts.includes(port)) throw new Error('(SSH) Channel open failure: Connection refused')
-      return new PassThrough()
-    }
     const reminders: string[] = []
     const changed = new Set<string>()
     const run = partialRun({
@@ -198,7 +200,7 @@ export class FakeLab {
       values: new SharedValues(({ host, script }) => this.#readOn(host, script)),
       remind: (text: string) => reminders.push(text),
       emit: event => this.events.push(event),
-      session: async () => ({ facts: Promise.resolve({}), connection: { forward } }),
+      session: async () => ({ facts: Promise.resolve({}), connection: {} }),
       api: async () => present({ reader, writerFor: () => ({ ...reader, patch }) }),
       view: (host: string) =>
         inventoryView(labOf([...this.found.keys()], this.#groups), host, { [systemsFact]: this.systems }),

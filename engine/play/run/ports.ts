@@ -78,6 +78,18 @@ export class Ports {
     return host && (this.#isBehindGateway(host) ? host.address : host.endpoint.address)
   }
 
+  /** Whether the host is running at an address at which this machine can reach all its ports, firewalls permitting. */
+  hasOwnAddress(name: string): boolean {
+    const host = this.#running().find(host => host.name === name)
+    return host !== undefined && !this.#isBehindGateway(host)
+  }
+
+  /** Where a client on this machine finds the host's ports: at its own address, or else through `forward`. */
+  clientAddressOf(name: string): string | undefined {
+    const address = this.addressOf(name)
+    return address === undefined || this.hasOwnAddress(name) ? address : loopback
+  }
+
   /** Opens a connection. `remoteAddress` replaces the address that sshd connects to. */
   async connect(target: string, port: number, remoteAddress?: string): Promise<Duplex> {
     this.#requireRunning(target)

@@ -11,7 +11,8 @@ import { type Fault, fieldFault } from '../../../kube/faults/faults.ts'
 import { addons } from '../../../kube/kubeadm/addons.ts'
 import { belongsTo } from '../../../kube/manifest/ownership.ts'
 import { images } from '../../../kube/versions.ts'
-import { dnsService, isServing, podsOf, portsOf } from '../status/services.ts'
+import { dnsService } from '../status/services.ts'
+import { isServing, podsOf, portsOf } from '../../../kube/checks/service-ports.ts'
 import type { ObservedCluster } from '../status/state.ts'
 
 export interface Drill {

@@ -19,6 +19,7 @@ import { type LabChecks, withChecks } from '../verify/verify.ts'
 import { checkAccess } from './access.ts'
 import { compare } from './expectations.ts'
 import { type Graded, type GradingTarget, type Mark, markChecks, NotGraded, needsDisturb, type Warn } from './marks.ts'
+import { checkNodePorts } from './node-ports.ts'
 import { ClusterObjects, requireReady } from './objects.ts'
 import { checkRequest } from './requests.ts'
 import type { CheckOf, Rubric, RubricCheck } from './rubric.ts'
@@ -129,9 +130,10 @@ class GradedLab implements GradingTarget {
     if ('run' in check) return this.#runCommand(check)
     try {
       if ('verify' in check) return await this.#verify(idsOf(check))
+      if ('nodePorts' in check) return await checkNodePorts(this.#run, await this.#objects.reader(), check.nodePorts)
       return await checkRequest(this.#run, check, await this.#objects.select({ ...check, get: check.http }))
     } catch (error) {
-      // `verify` and `http` checks also fail when a host is down, which must not cost points.
+      // These checks also fail when a host is down, which must not cost points.
       if (error instanceof CheckFailed && !this.#run.signal.aborted) await this.#requireLab()
       throw error
     }

@@ -87,6 +87,12 @@ const forms = {
     can: actions.optional().describe('What RBAC must allow the subject.'),
     cannot: actions.optional().describe('What RBAC must deny it.'),
   }),
+  nodePorts: strictObject('a check', {
+    ...common,
+    nodePorts: listOf('NodePorts', between('a port', 1, 65535))
+      .min(1, { error: 'at least one NodePort' })
+      .describe('Each must lead to ready pods that listen on its targetPort. No connection is made.'),
+  }),
 }
 
 const rubricOf = <T extends z.ZodType>(check: T) =>

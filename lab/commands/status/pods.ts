@@ -7,7 +7,7 @@ import { addons } from '../../../kube/kubeadm/addons.ts'
 import { isLabelledByUs } from '../../../kube/manifest/ownership.ts'
 import { statusOf, waitsOnlyForSchedulableNodes } from '../../../kube/manifest/status.ts'
 import { type ClusterObjects, isStarting, isTerminating } from './causes.ts'
-import { isServing } from './services.ts'
+import { isServing } from '../../../kube/checks/service-ports.ts'
 
 /** The pods that are not ready, and that the lab needs. Sends no request if all are ready. */
 export async function findFailingPods(reader: ClusterReader, pods: readonly Pod[]): Promise<ClusterObjects['failing']> {

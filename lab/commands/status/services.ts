@@ -1,54 +1,50 @@
 // Services that cannot answer although every pod is ready.
 
-import { openWithTimeout } from '../../../engine/connection/failures.ts'
 import { errorIf } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
-import { type AnyObject, type KubeObject, type Pod, refOf, type Service, showRef } from '../../../kube/api/objects.ts'
+import { type AnyObject, type Pod, refOf, type Service, showRef } from '../../../kube/api/objects.ts'
 import { type ClusterReader, listWorkloads } from '../../../kube/api/reader.ts'
-import { podState } from '../../../kube/api/readiness.ts'
+import {
+  describeClosedPort, endpointsOf, findClosed, hasSelector, type ListenersByPod, podsOf, portsOf, readListeners, selects, type ServicePort, tcpPortsOf,
+} from '../../../kube/checks/service-ports.ts'
 import { isManagedByLab, isPatchedByUs, isSetByKubectl } from '../../../kube/manifest/ownership.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
-import { valuesAt } from '../../../kube/manifest/references.ts'
+import { isBundled } from '../../inventory/client-ports.ts'
 import { type Cause, kubectl } from './causes.ts'
 
 type Labels = Readonly<Record<string, string>>
 
-type ContainerPort = { readonly name?: string; readonly containerPort: number }
-
 export const dnsService = { apiVersion: 'v1', kind: 'Service', namespace: 'kube-system', name: 'kube-dns' }
 
-const selects = ({ metadata, spec }: Service, { metadata: { namespace } }: KubeObject, labels: Labels = {}): boolean =>
-  metadata.namespace === namespace && Object.entries(spec.selector ?? {}).every(([key, value]) => labels[key] === value)
-
-export const podsOf = (service: Service, pods: readonly Pod[]): readonly Pod[] =>
-  service.spec.selector ? pods.filter(pod => selects(service, pod, pod.metadata.labels)) : []
-
-export const isServing = (pod: Pod): boolean => pod.status.phase === 'Running' && podState(pod).ready
-
-export const portsOf = (pod: Pod): readonly ContainerPort[] =>
-  [...valuesAt(pod, 'spec.containers.ports'), ...valuesAt(pod, 'spec.initContainers.ports')] as ContainerPort[]
-
-/** Sends no extra request for a healthy lab. An unedited Service only gets a warning: its pods may come later. */
+/** An unedited Service only gets a warning: its pods may come later. */
 export async function serviceCauses(
-  run: Pick<Run, 'lab' | 'session'>,
+  run: Pick<Run, 'lab' | 'reach'>,
   reader: ClusterReader,
   services: readonly Service[],
   pods: readonly Pod[],
 ): Promise<readonly Cause[]> {
-  const withSelector = services.filter(
-    ({ spec }) => spec.type !== 'ExternalName' && Object.keys(spec.selector ?? {}).length > 0,
-  )
+  const withSelector = services.filter(hasSelector)
   const withoutPods = withSelector.filter(service => podsOf(service, pods).length === 0)
-  const workloads = withoutPods.length === 0 ? [] : await listWorkloads(reader)
-  const causes = withSelector.map(async service => {
+  // The ports that bundled programs declare are known to be open, so a lab without apps needs no look at its nodes.
+  const doubtful = withSelector.filter(
+    service =>
+      !isBundled(run.lab, service) || tcpPortsOf(service).some(port => isUndeclared(port, endpointsOf(service, pods))),
+  )
+  const [workloads, listeners] = await Promise.all([
+    withoutPods.length === 0 ? [] : listWorkloads(reader),
+    readListeners(run.reach(), doubtful.flatMap(service => endpointsOf(service, pods))),
+  ])
+  return withSelector.flatMap((service): readonly Cause[] => {
     const { namespace, name } = service.metadata
     const part = showRef(refOf(service))
-    const [message, args] = withoutPods.includes(service)
-      ? [findSelectorProblem(service, workloads), 'get pods --show-labels']
-      : [await findPortProblem(run, service, podsOf(service, pods)), `edit service ${name}`]
-    if (message === undefined) return []
-    const cause = { part, message: `${part} ${message}` }
+    const problem = withoutPods.includes(service)
+      ? findSelectorProblem(service, workloads)
+      : findPortProblem(service, endpointsOf(service, pods), listeners)
+    if (problem === undefined) return []
+    const cause = { part, message: `${part} ${problem.message}` }
+    if (problem.pod) return [{ ...cause, next: kubectl(run.lab, `-n ${namespace} logs ${problem.pod}`), severity: 'warning' }]
+    const args = withoutPods.includes(service) ? 'get pods --show-labels' : `edit service ${name}`
     const next = kubectl(run.lab, `-n ${namespace} ${args}`)
     const field = withoutPods.includes(service) ? 'selector' : 'ports'
     const isManaged = isManagedByLab(run.lab.name, service)
@@ -58,46 +54,38 @@ export async function serviceCauses(
     const isDrill = isManaged && isPatchedByUs(service, 'spec', field)
     return [{ ...cause, next, severity: errorIf(isDrill || part === showRef(dnsService)) }]
   })
-  return (await Promise.all(causes)).flat()
+}
+
+interface ServiceProblem {
+  readonly message: string
+  /** Set if the fault seems to be this pod's, and not the Service's. */
+  readonly pod?: string
 }
 
 /** The selector is right if it matches a workload that has no pods at present. */
-function findSelectorProblem(service: Service, workloads: readonly AnyObject[]): string | undefined {
+function findSelectorProblem(service: Service, workloads: readonly AnyObject[]): ServiceProblem | undefined {
   const labelsOf = (workload: AnyObject) => fieldAt(workload, ['spec', 'template', 'metadata', 'labels']) as Labels
   if (workloads.some(workload => selects(service, workload, labelsOf(workload)))) return undefined
   const selector = Object.entries(service.spec.selector ?? {}).map(pair => pair.join('='))
-  return `has no endpoints: its selector ${selector.join(',')} matches no pod`
+  return { message: `has no endpoints: its selector ${selector.join(',')} matches no pod` }
 }
 
-/** A container need not declare its ports, so an undeclared port is a problem only if connections are refused. */
-async function findPortProblem(
-  run: Pick<Run, 'session'>,
-  service: Service,
-  pods: readonly Pod[],
-): Promise<string | undefined> {
-  const serving = pods.filter(isServing)
-  const [pod] = serving
-  const declared = serving.flatMap(portsOf)
-  if (!pod || declared.length === 0) return undefined
-  const numbers = [...new Set(declared.map(({ containerPort }) => containerPort))].join(', ')
-  for (const { port, targetPort = port, protocol } of service.spec.ports ?? []) {
-    if (declared.some(({ name, containerPort }) => targetPort === name || targetPort === containerPort)) continue
-    const mapping = `forwards port ${port} to targetPort ${targetPort}`
-    if (typeof targetPort === 'string') return `${mapping}, but no port of its pods has that name`
-    if (protocol === 'TCP' && (await refuses(run, pod, targetPort)))
-      return `${mapping}, which its pods refuse; they declare ${numbers}`
+/** Whether the pods declare ports, but not the target of this one. */
+function isUndeclared({ port, targetPort = port }: ServicePort, endpoints: readonly Pod[]): boolean {
+  const declared = endpoints.flatMap(portsOf)
+  return declared.length > 0 && !declared.some(({ name, containerPort }) => [name, containerPort].includes(targetPort))
+}
+
+/** A container need not declare its ports, so an undeclared port is a problem only if nothing listens on it. */
+function findPortProblem(service: Service, endpoints: readonly Pod[], listeners: ListenersByPod): ServiceProblem | undefined {
+  for (const port of tcpPortsOf(service)) {
+    const message = describeClosedPort(port, endpoints, listeners)
+    if (message === undefined) continue
+    const [closed] = findClosed(port, endpoints, listeners)
+    if (!closed) return { message }
+    if (!isUndeclared(port, endpoints)) return { message, pod: closed.metadata.name }
+    const declared = [...new Set(endpoints.flatMap(portsOf).map(({ containerPort }) => containerPort))].join(', ')
+    return { message: `forwards port ${port.port} to targetPort ${port.targetPort}, which its pods refuse; they declare ${declared}` }
   }
   return undefined
-}
-
-const connectSeconds = 3
-
-/** Connects from the pod's own node, which no NetworkPolicy blocks. */
-async function refuses(run: Pick<Run, 'session'>, pod: Pod, port: number): Promise<boolean> {
-  const address = String(fieldAt(pod, ['status', 'podIP']))
-  const connecting = run.session(pod.spec.nodeName ?? '').then(({ connection }) => connection.forward(address, port))
-  return openWithTimeout(connectSeconds, connecting).then(
-    stream => !stream.destroy(),
-    (error: Error) => /connection refused/i.test(error.message),
-  )
 }

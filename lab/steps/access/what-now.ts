@@ -8,10 +8,9 @@ import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { pickControlPlane } from '../../../kube/api/cluster.ts'
-import type { Service } from '../../../kube/api/objects.ts'
 import { isTerminalLab } from '../../../kube/terminal.ts'
 import { findWebAccess, forwardCommand, isForwardingAll } from '../../daemons/background-forward.ts'
-import { clientPorts, listServices, usageHints } from '../../inventory/client-ports.ts'
+import { listServices, listTestablePorts, usageHints } from '../../inventory/client-ports.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
 import { hasCluster } from '../../inventory/own-roles.ts'
 import { envCommand } from '../../inventory/selected-inventory.ts'
@@ -84,16 +83,13 @@ export async function suggestForward(run: Run): Promise<void> {
   if (!(await isForwardingAll(run))) suggest(run, forwardCommand(run), 'first, for the addresses above', ranks.access)
 }
 
-/** With `externalTrafficPolicy: Local`, a node without a pod of the Service drops requests, like a firewall. */
-const answersOnEveryNode = ({ spec }: Service): boolean => spec.externalTrafficPolicy !== 'Local'
-
 /** The systems' hints, with an address that works from this machine. */
 async function summarizeAccess(run: Run): Promise<void> {
   const address = run.ports.addressOf(pickControlPlane(run))
   if (address === undefined) return
   // The lab is complete by now: a hint must not fail the run.
   const services = await listServices(run).catch(() => [])
-  const ports = clientPorts(run, services.filter(answersOnEveryNode))
+  const ports = listTestablePorts(run, services)
   const direct = await Promise.all(ports.map(({ target, port }) => run.ports.isDirect(target, port)))
   const [isDirect, web] = [direct.every(Boolean), await findWebAccess(run)]
   const hints = usageHints(run, isDirect ? address : loopback, web)

@@ -5,7 +5,6 @@ import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import { loopback, toUnprivilegedPort } from '../../../engine/play/run/ports.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
-import { pickControlPlane } from '../../../kube/api/cluster.ts'
 import { type AnyObject, type KubeObject, refOf, type Service } from '../../../kube/api/objects.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { withBuiltImage } from '../../../kube/images/build.ts'
@@ -13,7 +12,7 @@ import { selectedApp } from '../../../kube/systems/system.ts'
 import { allImages, buildsInLab } from '../../../roles/images/role.ts'
 import { manifestObjects } from '../../../roles/manifests/role.ts'
 import { findWebAccess } from '../../daemons/background-forward.ts'
-import { type ClientPort, clientPorts, listServices, serviceName } from '../../inventory/client-ports.ts'
+import { type ClientPort, clientPorts, isNodePortDirect, listServices, pickNode, serviceName } from '../../inventory/client-ports.ts'
 import { objectsOf } from '../../inventory/lab-apps.ts'
 import { chosenSystems, systems } from '../../inventory/lab-systems.ts'
 import { toBrowserUrl, type WebAccess } from '../../inventory/web-names.ts'
@@ -21,6 +20,7 @@ import { needCluster } from '../access/login.ts'
 import { ranks, suggestForward } from '../access/what-now.ts'
 import { buildEnvironmentOf } from '../sources/mirror.ts'
 import { listRoutes, type Outcome, type Route, tryRoute } from './app-addresses.ts'
+import { type AppPort, examinePorts, warnOfClosedPort } from './app-ports.ts'
 
 /** For `up --app`, which installs nothing else: throws unless the cluster and the app's required systems exist. */
 export const needPlatform = (): Step =>
@@ -78,7 +78,7 @@ export const buildAhead = (): Step =>
     },
   })
 
-/** Tries every address of the apps, and prints the best one of each; with `--verbose`, all. */
+/** Prints the best address of each app; with `--verbose`, all. Only HTTP addresses get a request. */
 export const appAddresses = (): Step =>
   defineStep({
     title: 'Print the addresses of the apps',
@@ -92,9 +92,11 @@ export const appAddresses = (): Step =>
         const objects = objectsOf(run, system.name)
         const names = (objects.filter(({ kind }) => kind === 'Service') as KubeObject[] as Service[]).map(serviceName)
         const services = live.filter(service => names.includes(serviceName(service)))
-        const addresses = [...(await listNodePorts(run, services)), ...(await listIngresses(run, objects))]
+        const ports = await examinePorts(run, services, manifestObjects(view), hasChanges(run)).catch(() => [])
+        for (const port of ports) if (port.outcome.isFailure) warnOfClosedPort(run, system.name, port)
+        const addresses = [...(await listNodePorts(run, ports, live)), ...(await listIngresses(run, objects))]
         const tried = await Promise.all(addresses.map(address => tryAddress(run, system.name, address)))
-        const forwards = services.slice(0, 5).flatMap(service => describeForward(run, service))
+        const forwards = services.slice(0, 5).flatMap(service => describeForward(run, service, ports))
         const lines = [
           `App ${system.name}:`,
           ...(tried.length > 0 ? tried.map(describeTried) : forwards),
@@ -104,8 +106,8 @@ export const appAddresses = (): Step =>
         const label = `app ${system.name}`
         const entry = { kind: 'detail', key: label } as const
         run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true, entry })
-        const [best] = tried.toSorted((one, other) => rankAddress(one) - rankAddress(other))
-        summarize(run, label, best ? describeBest(best, tried.length) : (forwards[0] ?? 'has no address'), 3)
+        const [best, ...others] = tried.toSorted((one, other) => rankAddress(one) - rankAddress(other))
+        summarize(run, label, best ? describeBest(best, others) : (forwards[0] ?? 'has no address'), 3)
         if (best?.browserUrl || best?.isForwarded) await suggestForward(run)
         suggest(run, commandFor(run.lab, 'logs', system.name), 'for its logs', ranks.logs)
       }
@@ -118,9 +120,15 @@ const rankAddress = ({ outcome, browserUrl, needsHostsFile }: TriedAddress): num
 
 const describeTried = ({ url, remark, outcome }: TriedAddress): string => `${url}${remark} (${outcome.text})`
 
-function describeBest({ url, browserUrl, needsHostsFile, remark, outcome }: TriedAddress, count: number): string {
-  const others = count > 1 ? `; ${count - 1} more with --verbose` : ''
-  return `${browserUrl ?? (needsHostsFile ? url + remark : url)} (${outcome.text})${others}`
+/** Of ports that are not HTTP, none is known to be the one that clients use, so a few are named. */
+function describeBest(best: TriedAddress, others: readonly TriedAddress[]): string {
+  const shown = [best, ...(best.route ? [] : others.slice(0, 2))]
+  const hidden = others.length + 1 - shown.length
+  const lines = shown.map(({ url, browserUrl, needsHostsFile, remark, outcome, route, via }) => {
+    const address = route ? (browserUrl ?? (needsHostsFile ? url + remark : url)) : `${url} for ${via.description}`
+    return `${address} (${outcome.text})`
+  })
+  return lines.join('\n') + (hidden > 0 ? `; ${hidden} more with --verbose` : '')
 }
 
 function browserUrlOf({ host = 'localhost', path = '' }: Route, web: WebAccess): string | undefined {
@@ -134,7 +142,10 @@ interface Address {
   /** Printed after the URL: its Service, and any setup that a client needs. */
   readonly remark: string
   readonly via: ClientPort
-  readonly route: Route
+  /** Undefined if it gets no request. */
+  readonly route?: Route
+  /** What is known of it without a request. */
+  readonly outcome?: Outcome
   /** For a user who may not edit /etc/hosts. */
   readonly command?: string
   /** The same page through `forward`, which needs no setup. */
@@ -145,14 +156,16 @@ interface Address {
 
 type TriedAddress = Address & { readonly outcome: Outcome }
 
-/** Sends a request, and warns if it fails. */
+const hasChanges = ({ counts }: Run): boolean => [...counts.values()].some(({ changed }) => changed > 0)
+
+/** Sends a request to an HTTP address, and warns if it fails. */
 async function tryAddress(run: Run, app: string, address: Address): Promise<TriedAddress> {
-  const { url, via, route } = address
-  const hasChanged = [...run.counts.values()].some(({ changed }) => changed > 0)
+  const { url, via, route, outcome = { text: 'not tried', isFailure: false } } = address
+  if (!route) return { ...address, outcome }
   const { text, isFailure } = await tryRoute(
     () => run.ports.connect(via.target, via.port),
     route,
-    hasChanged ? 5 : 0,
+    hasChanges(run) ? 5 : 0,
     run.signal,
   )
   if (isFailure) {
@@ -164,21 +177,23 @@ async function tryAddress(run: Run, app: string, address: Address): Promise<Trie
 
 const afterForward = (run: Run): string => `, while ${commandFor(run.lab, 'forward')} runs`
 
-async function listNodePorts(run: Run, services: readonly Service[]): Promise<readonly Address[]> {
-  const names = services.map(serviceName)
-  const ports = clientPorts(run, services).filter(({ description }) => names.includes(description))
-  const [first] = ports
-  const isDirect = first !== undefined && (await run.ports.isDirect(first.target, first.port))
-  const [address, condition] = isDirect
-    ? [run.ports.addressOf(pickControlPlane(run)), '']
-    : [loopback, afterForward(run)]
-  return ports.map(via => ({
-    url: `http://${address}:${via.port}`,
-    remark: ` for ${via.description}${condition}`,
-    via,
-    isForwarded: !isDirect,
-    route: { scheme: 'http', host: address },
-  }))
+async function listNodePorts(run: Run, ports: readonly AppPort[], all: readonly Service[]): Promise<readonly Address[]> {
+  if (!ports.some(({ port }) => port.nodePort)) return []
+  const target = pickNode(run)
+  const isDirect = await isNodePortDirect(run, target, all)
+  const [host, condition] = isDirect ? [run.ports.addressOf(target), ''] : [loopback, afterForward(run)]
+  return ports.flatMap(({ service, port: { nodePort: port }, scheme, outcome }) => {
+    if (!port) return []
+    const description = serviceName(service)
+    return {
+      url: `${scheme ? `${scheme}://` : ''}${host}:${port}`,
+      remark: ` for ${description}${condition}`,
+      via: { target, port, description },
+      isForwarded: !isDirect,
+      outcome: outcome.isFailure ? { ...outcome, text: 'closed' } : outcome,
+      ...(scheme && !outcome.isFailure && { route: { scheme, host } }),
+    }
+  })
 }
 
 async function listIngresses(run: Run, objects: readonly AnyObject[]): Promise<readonly Address[]> {
@@ -210,10 +225,9 @@ async function listIngresses(run: Run, objects: readonly AnyObject[]): Promise<r
   return addresses
 }
 
-function describeForward(run: Run, service: Service): readonly string[] {
-  const { clusterIP, ports: [first] = [] } = service.spec
-  if (!first || !clusterIP || clusterIP === 'None') return []
-  return [
-    `http://${loopback}:8080, after: ${commandFor(run.lab, 'forward', `8080:${serviceName(service)}:${first.port}`)}`,
-  ]
+function describeForward(run: Run, service: Service, ports: readonly AppPort[]): readonly string[] {
+  const first = ports.find(port => port.service === service)
+  if (!first || (service.spec.clusterIP ?? 'None') === 'None') return []
+  const command = commandFor(run.lab, 'forward', `8080:${serviceName(service)}:${first.port.port}`)
+  return [`${first.scheme ? `${first.scheme}://` : ''}${loopback}:8080, after: ${command}`]
 }

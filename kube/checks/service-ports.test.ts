@@ -1,0 +1,62 @@
+import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
+import { symlinkSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { needs } from '../../engine/testing/needs.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
+import type { Pod } from '../api/objects.ts'
+import { describeClosedPort, listenersScript, parseListeners } from './service-ports.ts'
+
+async function listen(host: string) {
+  const seen = { port: 0, connections: 0 }
+  const server = createServer(() => seen.connections++).listen(0, host)
+  onTestFinished(() => void server.close())
+  await once(server, 'listening')
+  seen.port = (server.address() as { port: number }).port
+  return seen
+}
+
+test.runIf(needs('linux'))("a pod's ports are read from the kernel, without a connection", async () => {
+  const [open, local] = [await listen('0.0.0.0'), await listen('127.0.0.1')]
+  // As the kubelet names cgroups with the drivers systemd and cgroupfs. The process 5 has ended.
+  const proc = writeFolder({
+    '5/cgroup': '0::/kubepods.slice/kubepods-besteffort.slice/kubepods-besteffort-poda_1.slice/cri-containerd-0.scope',
+    '7/cgroup': '0::/kubepods.slice/kubepods-besteffort.slice/kubepods-besteffort-poda_1.slice/cri-containerd-1.scope',
+    '8/cgroup': '0::/kubepods/burstable/podb-2/2',
+    '8/net/tcp': '  sl  local_address rem_address   st\n',
+  })
+  symlinkSync(`/proc/${process.pid}/net`, join(proc, '7/net'))
+  const found = parseListeners(String(execFileSync('sh', ['-ec', listenersScript(['a-1', 'b-2', 'c-3'], proc)])))
+  expect([...found.keys()]).toEqual(['a-1', 'b-2'])
+  expect(found.get('a-1')?.open).toContain(open.port)
+  expect(found.get('a-1')?.open).not.toContain(local.port)
+  expect(found.get('a-1')?.local).toContain(local.port)
+  expect(found.get('b-2')).toEqual({ open: [], local: [] })
+  expect(open.connections + local.connections).toBe(0)
+})
+
+test('IPv6 sockets count, and those on ::1 are local', () => {
+  const line = (address: string, port: string) => `   0: ${address}:${port} ${'0'.repeat(32)}:0000 0A 00000000:00000000`
+  const lines = [line('0'.repeat(32), '0050'), line(`${'0'.repeat(24)}01000000`, '0051')]
+  expect(parseListeners(['pod a', ...lines].join('\n')).get('a')).toEqual({ open: [80], local: [81] })
+})
+
+const pods = ['a', 'b'].map(
+  uid => ({ metadata: { uid }, spec: { containers: [{ ports: [{ name: 'rpc', containerPort: 9 }] }] } }) as unknown as Pod,
+)
+
+test.each([
+  [9, { open: [9], local: [] }, undefined],
+  ['rpc', { open: [9], local: [] }, undefined],
+  [9, undefined, undefined],
+  [9, { open: [], local: [] }, 'on which nothing listens in 1 of its 2 pods'],
+  [9, { open: [8], local: [] }, 'on which nothing listens in 1 of its 2 pods; the program listens on 8'],
+  [9, { open: [], local: [9] }, 'which is bound to localhost in 1 of its 2 pods; it has to be bound to 0.0.0.0'],
+  ['web', { open: [9], local: [] }, 'but no port of its pods has that name'],
+])('targetPort %s of a pod with %j', (targetPort, listeners, problem) => {
+  expect(describeClosedPort({ port: 1, targetPort }, pods, new Map(listeners && [['a', listeners]]))).toBe(
+    problem && `forwards port 1 to targetPort ${targetPort}, ${problem}`,
+  )
+})
