@@ -8,6 +8,7 @@ import type { ClusterReader } from '../api/reader.ts'
 import { podReadiness, podState } from '../api/readiness.ts'
 import type { ClusterWriter, ConditionResult } from '../api/writer.ts'
 import { isConditionTaint, isSchedulable } from '../nodes/labels.ts'
+import { findMountFailure, mountAdvice } from '../nodes/mount-failure.ts'
 import { diagnosePods } from '../nodes/pods-ready.ts'
 import type { Declared } from './catalog.ts'
 import {
@@ -117,6 +118,9 @@ const pausedSeconds = 20
 /** Time for an operator to create what a rejected Gateway lacks, such as its certificate. */
 const rejectedSeconds = 20
 
+/** Time for an NFS server that is still starting, after a mount has failed. */
+const mountSeconds = 60
+
 /** Follows the objects of one wait: shows each fault when it appears, and fails when waiting cannot help. */
 class Rollout {
   readonly #on: ClusterWriter
@@ -132,6 +136,8 @@ class Rollout {
   readonly #stalled = new Map<Declared, number>()
   /** Since when only Gateways and routes have been left, one of them rejected. */
   #rejectedSince: number | undefined
+  /** The failed mount that a wait found at its start, which may have been corrected since, and when the next failed. */
+  readonly #mounts = new Map<Declared, { readonly earlier: string | undefined; since?: number }>()
   #hasFreedCapacity = false
 
   constructor(on: ClusterWriter, objects: readonly Declared[], wait: WaitOptions) {
@@ -170,6 +176,8 @@ class Rollout {
     if (isPausedByHand(live)) this.#checkPaused(declared, status, [...current, ...outdated])
     else if (faulty) await this.#checkFault(declared, live, faulty)
     else if (current.every(pod => podState(pod).restarts === 0)) this.#faults.delete(declared)
+
+    await this.#checkMounts(declared, current)
 
     const pods = [...current, ...outdated]
     const details = await Promise.all([
@@ -227,6 +235,21 @@ class Rollout {
     }
     if (performance.now() - since >= (fault.warnAfterSeconds ?? 0) * 1000 && this.#isNew(declared, fault.pattern))
       this.#warn([`${declared.id}: ${why}`, ...(await readPodDiagnostics(this.#on, pod)), fault.next].join('\n'))
+  }
+
+  /** The bundled systems mount the lab's own export, which may be restarting. */
+  async #checkMounts(declared: Declared, pods: readonly Pod[]): Promise<void> {
+    if (declared.bundle.numbered) return
+    const pod = pods.find(({ status }) => status.phase === 'Pending')
+    const failed = pod && (await findMountFailure(this.#on, pod))
+    const state = this.#mounts.get(declared) ?? { earlier: failed?.attempt }
+    this.#mounts.set(declared, failed ? state : { earlier: undefined })
+    if (!failed) return
+    const why = `pod ${pod.metadata.name} ${failed.message}`
+    if (this.#isNew(declared, /mount/)) this.#warn(`${declared.id}: ${why}`)
+    if (failed.attempt === state.earlier) return
+    state.since ??= performance.now()
+    if (performance.now() - state.since >= mountSeconds * 1000) throw failure(declared, why, [], mountAdvice)
   }
 
   #warn(text: string): void {

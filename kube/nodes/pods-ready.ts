@@ -4,6 +4,7 @@ import type { Event, Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { podReadiness, podState } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
+import { summarizeMountError } from './mount-failure.ts'
 
 interface PodsReadyOptions {
   /** Description and id of the resource: `flannel on worker1`. */
@@ -83,7 +84,10 @@ export async function diagnosePods(reader: ClusterReader, pods: readonly Pod[]):
     else if (message === undefined && reason !== 'Terminating') detail = await lastWarning(reader, pod)
     return [`pod ${pod.metadata.name}: ${[why, detail].filter(Boolean).join(': ')}`]
   })
-  return (await Promise.all(problems)).flat()
+  const all = (await Promise.all(problems)).flat()
+  // The replicas of a workload fail to mount alike.
+  const mountErrorOf = (problem: string) => /: cannot mount .*/.exec(problem)?.[0] ?? problem
+  return all.filter((problem, index) => all.findIndex(other => mountErrorOf(other) === mountErrorOf(problem)) === index)
 }
 
 /** The last line of a container's log. Errors are ignored, because the log only explains a known failure. */
@@ -101,7 +105,7 @@ async function lastWarning(reader: ClusterReader, { metadata, spec }: Pod): Prom
   // Scheduling warnings are outdated once the pod has a node.
   const current = events.filter(({ reason }) => reason !== 'FailedScheduling' || spec.nodeName === undefined)
   const last = current.toSorted((a, b) => timeOf(a) - timeOf(b)).at(-1)
-  return last?.message === undefined ? undefined : truncate(last.message.trim())
+  return last?.message === undefined ? undefined : truncate(summarizeMountError(last.message) ?? last.message.trim())
 }
 
 const truncate = (text: string): string =>

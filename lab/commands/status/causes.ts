@@ -225,6 +225,8 @@ export interface ClusterObjects {
   readonly pods: readonly Pod[]
   /** The pods that are not ready, and that the lab needs, each with its workload. */
   readonly failing: ReadonlyMap<Pod, AnyObject | undefined>
+  /** Why pods cannot mount a volume. */
+  readonly mountErrors?: ReadonlyMap<Pod, string>
   readonly addons: readonly (AddonState & { readonly name: AddonName })[]
 }
 
@@ -325,10 +327,11 @@ export const isTerminating = ({ metadata: { deletionTimestamp } }: Pod): boolean
   deletionTimestamp !== undefined && Date.now() - Date.parse(deletionTimestamp) < startSeconds * 1000
 
 /** One cause per workload, required workloads first. Ignores pods that are only starting or terminating. */
-function podCauses(lab: Lab, { pods, failing }: ClusterObjects): readonly Cause[] {
+function podCauses(lab: Lab, { pods, failing, mountErrors }: ClusterObjects): readonly Cause[] {
   const causes = [...new Set([...failing.keys(), ...pods])].flatMap((pod): Cause[] => {
     const { ready, reason, container, restarts } = podState(pod)
-    if (ready || isTerminating(pod) || isStarting(pod, reason)) return []
+    const mountError = mountErrors?.get(pod)
+    if (ready || isTerminating(pod) || (isStarting(pod, reason) && !mountError)) return []
     const { namespace, name } = pod.metadata
     const hasCrashed =
       container !== undefined && (reason === 'Error' || (reason === 'CrashLoopBackOff' && restarts > 0))
@@ -336,7 +339,7 @@ function podCauses(lab: Lab, { pods, failing }: ClusterObjects): readonly Cause[
     const part = workloadOf(pod)
     const cause = {
       part,
-      message: `${part}: ${clip(podReadiness(pod).why, 300)}`,
+      message: `${part}: ${clip(mountError ?? podReadiness(pod).why, 300)}`,
       next: kubectl(lab, `-n ${namespace} ${subcommand}`) + adviseUndo(lab, failing.get(pod), pod),
     }
     return [failing.has(pod) ? cause : { ...cause, severity: 'warning' }]

@@ -3,11 +3,12 @@
 import { type AnyObject, type KubeObject, keyOf, type Pod, refOf } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { podState } from '../../../kube/api/readiness.ts'
+import { isServing } from '../../../kube/checks/service-ports.ts'
 import { addons } from '../../../kube/kubeadm/addons.ts'
 import { isLabelledByUs } from '../../../kube/manifest/ownership.ts'
 import { statusOf, waitsOnlyForSchedulableNodes } from '../../../kube/manifest/status.ts'
+import { findMountFailure } from '../../../kube/nodes/mount-failure.ts'
 import { type ClusterObjects, isStarting, isTerminating } from './causes.ts'
-import { isServing } from '../../../kube/checks/service-ports.ts'
 
 /** The pods that are not ready, and that the lab needs. Sends no request if all are ready. */
 export async function findFailingPods(reader: ClusterReader, pods: readonly Pod[]): Promise<ClusterObjects['failing']> {
@@ -17,6 +18,15 @@ export async function findFailingPods(reader: ClusterReader, pods: readonly Pod[
   return new Map(
     unready.flatMap((pod, index) => (isNeeded(pod, owners[index] ?? []) ? [[pod, owners[index]?.at(-1)]] : [])),
   )
+}
+
+/** Each pod that waits for its volumes costs a request, and one cause per workload is shown. */
+const maxMountChecks = 20
+
+export async function findMountErrors(reader: ClusterReader, pods: readonly Pod[]): Promise<ReadonlyMap<Pod, string>> {
+  const pending = pods.filter(({ status }) => status.phase === 'Pending').slice(0, maxMountChecks)
+  const failures = await Promise.all(pending.map(pod => findMountFailure(reader, pod)))
+  return new Map(pending.flatMap((pod, index) => (failures[index] ? [[pod, failures[index].message]] : [])))
 }
 
 /** A Deployment's default `progressDeadlineSeconds`. */

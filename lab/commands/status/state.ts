@@ -19,7 +19,7 @@ import { apiServerCauses, type Cause, type ClusterObjects, hostCauses, objectCau
 import { controlPlaneFindings, type Evidence, type Finding, readEvidence } from './control-plane.ts'
 import { diskCauses } from './disks.ts'
 import type { Outages } from './outages.ts'
-import { findFailingPods } from './pods.ts'
+import { findFailingPods, findMountErrors } from './pods.ts'
 import { serviceCauses } from './services.ts'
 import { findDeletedClaims, findStaleAddress, findUnfinishedRestore, findUnfinishedRun } from './unfinished.ts'
 
@@ -190,6 +190,7 @@ async function readObjects(run: Run, outages?: Outages['inCluster']): Promise<Ob
     nodes,
     pods,
     failing: await findFailingPods(reader, pods),
+    mountErrors: await findMountErrors(reader, pods),
     services,
     addons: states,
     serviceCauses: await serviceCauses(run, reader, services, pods),
