@@ -21,6 +21,13 @@ export interface AppEntry {
   readonly requires?: readonly string[] | undefined
   readonly secrets?: Readonly<Record<string, DataEntry>> | undefined
   readonly configMaps?: Readonly<Record<string, DataEntry>> | undefined
+  /**
+   * Literal texts of an earlier cluster, each with what takes its place: `storage`, `public`, `host/NAME`,
+   * `service/NAME`, `text/TEXT`, or `keep`.
+   */
+  readonly replace?: Readonly<Record<string, string>> | undefined
+  /** Pushes the built images, or the listed ones, under the names that the manifests give them. */
+  readonly publish?: boolean | readonly string[] | undefined
   /** Objects to leave out, as `Kind` or `Kind/name`. */
   readonly omit?: readonly string[] | undefined
   /** The controller that the app's Ingress objects are written for. */

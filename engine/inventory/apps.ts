@@ -56,6 +56,11 @@ const dataEntries = <Shape extends z.ZodRawShape>(fields: Shape) =>
     { error: 'objects, each as `name: env file`' },
   )
 
+const target = 'storage, public, host/NAME, service/NAME, text/TEXT or keep'
+const replacement = z
+  .string({ error: target })
+  .regex(/^(storage|public|keep|host\/[^/\s]+|service\/([^/\s]+\/)?[^/\s]+|text\/[\s\S]*)$/, { error: target })
+
 const app = strictObject('a folder, or { manifests, images, ... }', {
   folder: path.optional(),
   manifests: paths.optional(),
@@ -73,6 +78,10 @@ const app = strictObject('a folder, or { manifests, images, ... }', {
   requires: listOf('systems or apps', text('a name')).optional(),
   secrets: dataEntries({ ...dataFields, type: text('the type of a Secret').optional() }).optional(),
   configMaps: dataEntries(dataFields).optional(),
+  replace: z.record(text('a text'), replacement, { error: 'replacements, each as `ADDRESS: storage`' }).optional(),
+  publish: z
+    .union([z.boolean(), z.array(text('an image name'))], { error: 'true, or a list of image names' })
+    .optional(),
   omit: withShorthand(one => [one], listOf('kinds or objects', text('Kind or Kind/name'))).optional(),
   ingress: oneOf(['nginx', 'traefik']).optional(),
 })

@@ -44,7 +44,8 @@ test('IPv6 sockets count, and those on ::1 are local', () => {
 })
 
 const pods = ['a', 'b'].map(
-  uid => ({ metadata: { uid }, spec: { containers: [{ ports: [{ name: 'rpc', containerPort: 9 }] }] } }) as unknown as Pod,
+  uid =>
+    ({ metadata: { uid }, spec: { containers: [{ ports: [{ name: 'rpc', containerPort: 9 }] }] } }) as unknown as Pod,
 )
 
 test.each([

@@ -19,9 +19,14 @@ import {
   subjectsOf,
 } from './references.ts'
 
+/** By the key of a Service. */
+export type ClusterIps = ReadonlyMap<string, string>
+
 export interface Document extends ParsedObject {
-  /** For a template with values that were not known yet, whose `object` has placeholders: renders it again. */
-  readonly render?: () => AnyObject | Late<unknown>
+  /** Set if `object` has placeholders for values that were not known yet: renders it again. */
+  readonly render?: (clusterIps?: ClusterIps) => AnyObject | Late<unknown>
+  /** The Services whose cluster IPs `render` needs. */
+  readonly services?: readonly ObjectRef[]
 }
 
 /** The objects of an app, or of one folder of manifests. */
@@ -39,12 +44,14 @@ export interface Bundle {
   readonly documents: readonly Document[]
   /** Its files are missing, so the objects that it has in the cluster are not pruned. */
   readonly isEmpty?: boolean
+  /** For a sample application: the variables that turn it off. */
+  readonly turnedOffBy?: string | undefined
   readonly mistakes?: readonly Failure[]
   readonly notes?: readonly Note[]
 }
 
 /** One object of the lab. */
-export interface Declared extends ParsedObject {
+export interface Declared extends ParsedObject, Pick<Document, 'services'> {
   readonly bundle: Bundle
   readonly ref: ObjectRef
   /** Its name in plans and events. */
@@ -54,7 +61,7 @@ export interface Declared extends ParsedObject {
   /** False if its annotation asks for no restart of pods when a ConfigMap or Secret changes. */
   readonly restarts: boolean
   /** Like `object`, but without placeholders: returns a `Late` until all its values are known. */
-  desired(): AnyObject | Late<unknown>
+  desired(clusterIps?: ClusterIps): AnyObject | Late<unknown>
 }
 
 /** Kinds that several apps may declare, if the copies are identical. */
@@ -71,6 +78,7 @@ export class Catalog {
   readonly mistakes: Failure[]
   readonly notes: Note[]
   readonly #byKey = new Map<string, Declared>()
+  readonly #conflicts: Conflict[] = []
   readonly #ids = new Set<string>()
   /** By `group/Kind`. */
   readonly #crds = new Map<string, AnyObject>()
@@ -97,7 +105,9 @@ export class Catalog {
     this.#bindings = indexBy(this.objects, ({ object }) => subjectsOf(object).map(keyOf))
     this.#volumes = indexBy(this.ofKind('PersistentVolume'), ({ object }) => [storageClassOf(object)])
     this.#autoscalers = new Map(this.objects.map(({ object }) => [scaleTargetOf(object), object]))
-    this.mistakes.push(...findPortClashes(this.ofKind('Service')))
+    for (const [port, [first, ...others]] of indexBy(this.ofKind('Service'), ({ object }) => nodePortsOf(object)))
+      for (const second of others) if (first) this.#conflicts.push({ first, second, port })
+    this.mistakes.push(...describeConflicts(this.#conflicts))
   }
 
   find(ref: ObjectRef): Declared | undefined {
@@ -118,7 +128,7 @@ export class Catalog {
   }
 
   /** The declared objects that must exist before this one can be applied and become ready. */
-  dependenciesOf({ object, bundle }: Declared): readonly Declared[] {
+  dependenciesOf({ object, bundle, services = [] }: Declared): readonly Declared[] {
     const volumes = claimFields(object).flatMap(({ value }) => this.#volumes.get(storageClassOf(value)) ?? [])
     const references = referencesOf(object)
     return [
@@ -126,7 +136,7 @@ export class Catalog {
       // A controller is applied after its class, and starts only when it finds all its CRDs.
       ...(gatewayKindOf(object) === 'GatewayClass' ? this.objects.filter(each => isGatewayCrd(each.object)) : []),
       ...parentsOf(object).map(({ ref }) => this.find(ref)),
-      ...references.map(ref => this.find(ref)),
+      ...[...references, ...services].map(ref => this.find(ref)),
       ...references.flatMap(ref => this.#bindings.get(keyOf(ref))),
       ...volumes.filter(volume => volume.bundle === bundle),
     ].filter(needed => needed !== undefined)
@@ -153,8 +163,8 @@ export class Catalog {
       id: earlier?.id ?? this.#newId(ref, written !== undefined),
       implicit,
       restarts: metadata.annotations?.[restartAnnotation] !== 'false',
-      desired() {
-        const rendered = document.render?.()
+      desired(clusterIps) {
+        const rendered = document.render?.(clusterIps)
         if (rendered instanceof Late) return rendered
         return rendered ? normalize({ ...document, object: rendered }, placement) : object
       },
@@ -173,8 +183,7 @@ export class Catalog {
   #chooseCopy(first: Declared, second: Declared): Declared {
     const content = ({ object }: Declared) => withField(object, ['metadata', 'labels', ownerLabel], undefined)
     const isEqual = isDeepStrictEqual(content(first), content(second))
-    const [one, other] = [first, second].map(({ bundle }) => bundle.system ?? bundle.name)
-    if (one === other) {
+    if (ownerName(first) === ownerName(second)) {
       if (isEqual) return first
       // Projects repeat their namespace at the top of files.
       const { labels = {}, annotations } = content(first).metadata
@@ -184,14 +193,7 @@ export class Catalog {
       return second
     }
     const isSameFile = first.bundle.numbered && first.file === second.file
-    if (!isSameFile && !(isEqual && shareable.includes(kindOf(first.ref))))
-      this.mistakes.push({
-        code: 'manifest-conflict',
-        message: `${one} and ${other} both declare ${second.id}`,
-        place: second.place,
-        cause: `It is also at ${first.place}.`,
-        next: `Remove or rename one of the two${second.ref.namespace ? ', or give each app its own `namespace:`' : ''}.`,
-      })
+    if (!isSameFile && !(isEqual && shareable.includes(kindOf(first.ref)))) this.#conflicts.push({ first, second })
     return first
   }
 
@@ -219,13 +221,48 @@ export function indexBy<T, K>(items: readonly T[], keysOf: (item: T) => readonly
   return index
 }
 
-const findPortClashes = (services: readonly Declared[]): readonly Failure[] =>
-  [...indexBy(services, ({ object }) => nodePortsOf(object))].flatMap(([port, [first, ...others]]) =>
-    others.map(other => ({
-      code: 'manifest-conflict',
-      message: `${first?.id} and ${other.id} both want NodePort ${port}`,
-      place: other.place,
-      cause: `The first is at ${first?.place}.`,
-      next: 'Change one of the ports, or remove `nodePort` so that the cluster chooses a free one.',
-    })),
+/** Two objects with one identity, or two Services with one NodePort. */
+interface Conflict {
+  readonly first: Declared
+  readonly second: Declared
+  readonly port?: number
+}
+
+const ownerName = ({ bundle }: Declared): string => bundle.system ?? bundle.name
+
+/** An app that conflicts with a sample is its user's own version of it, so all their conflicts are one mistake. */
+function describeConflicts(conflicts: readonly Conflict[]): readonly Failure[] {
+  const groups = indexBy<Conflict, string | symbol>(conflicts, ({ first, second }) =>
+    [first, second].some(({ bundle }) => bundle.turnedOffBy)
+      ? [`${ownerName(first)} ${ownerName(second)}`]
+      : [Symbol()],
   )
+  return [...groups.values()].map(group => {
+    const { first, second, port } = group[0] as Conflict
+    const [sample, own] = first.bundle.turnedOffBy ? [first, second] : [second, first]
+    const code = 'manifest-conflict'
+    if (sample.bundle.turnedOffBy)
+      return {
+        code,
+        message: `${ownerName(own)} conflicts with the sample ${ownerName(sample)}`,
+        place: own.place,
+        cause: `Both declare ${group.map(({ second, port }) => (port ? `NodePort ${port}` : second.id)).join(', ')}.`,
+        next: `To run yours in its place, set this under \`vars:\` in the inventory: \`${sample.bundle.turnedOffBy}\``,
+      }
+    if (port)
+      return {
+        code,
+        message: `${first.id} and ${second.id} both want NodePort ${port}`,
+        place: second.place,
+        cause: `The first is at ${first.place}.`,
+        next: 'Change one of the ports, or remove `nodePort` so that the cluster chooses a free one.',
+      }
+    return {
+      code,
+      message: `${ownerName(first)} and ${ownerName(second)} both declare ${second.id}`,
+      place: second.place,
+      cause: `It is also at ${first.place}.`,
+      next: `Remove or rename one of the two${second.ref.namespace ? ', or give each app its own `namespace:`' : ''}.`,
+    }
+  })
+}

@@ -1,14 +1,14 @@
 /** The parts of a desired object that depend on the cluster: generated values, autoscaled replicas, restarts. */
 import { Late } from '../../engine/resource/late.ts'
 import { kindOf } from '../api/kinds.ts'
-import { type AnyObject, refOf, showRef } from '../api/objects.ts'
+import { type AnyObject, keyOf, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import type { Catalog, Declared } from './catalog.ts'
+import type { Catalog, ClusterIps, Declared } from './catalog.ts'
 import { withField } from './normalize.ts'
 import { appliedKeys, fieldSetPath, isManagedByLab, managersOf, wasApplied } from './ownership.ts'
 import { keepGenerated } from './read/generated.ts'
 import { fieldAt } from './read/parsed.ts'
-import { configsOf, minReplicasOf, podTemplatePath, scaleTargetOf } from './references.ts'
+import { configsOf, minReplicasOf, podTemplatePath, scaleTargetOf, stringsAt } from './references.ts'
 
 /**
  * On a ConfigMap or Secret: how often we have changed its content. Unlike a hash, the number reveals nothing, and an
@@ -31,8 +31,10 @@ export async function readDesired(
   catalog: Catalog,
   declared: Declared,
 ): Promise<readonly [live: AnyObject | undefined, desired: Desired | Late<unknown>]> {
-  const [live, revisions] = await Promise.all([reader.find(declared.ref), readRevisions(reader, catalog, declared)])
-  const content = contentOf(declared, live)
+  const [[live, content], revisions] = await Promise.all([
+    readContent(reader, declared),
+    readRevisions(reader, catalog, declared),
+  ])
   if (content instanceof Late) return [live, content]
   if (revisions instanceof Late) return [live, revisions]
   const path = [...(podTemplatePath(content) ?? []), 'metadata', 'annotations', configAnnotation]
@@ -42,8 +44,18 @@ export async function readDesired(
   return [live, await resolveReplicas(reader, catalog, object, live)]
 }
 
-function contentOf(declared: Declared, live: AnyObject | undefined): AnyObject | Late<unknown> {
-  const written = declared.desired()
+async function readContent(reader: ClusterReader, declared: Declared) {
+  const [live, ...services] = await Promise.all(
+    [declared.ref, ...(declared.services ?? [])].map(ref => reader.find(ref)),
+  )
+  const clusterIps = services.flatMap(service =>
+    service ? stringsAt(service, 'spec.clusterIP').map(address => [keyOf(refOf(service)), address] as const) : [],
+  )
+  return [live, contentOf(declared, live, new Map(clusterIps))] as const
+}
+
+function contentOf(declared: Declared, live: AnyObject | undefined, clusterIps: ClusterIps): AnyObject | Late<unknown> {
+  const written = declared.desired(clusterIps)
   if (written instanceof Late || !live) return written
   const object = keepGenerated(written, declared.generated, live)
   if (!['ConfigMap', 'Secret'].includes(kindOf(object))) return object
@@ -74,9 +86,9 @@ async function readRevisions(
   const configs = configsOf(workload.object)
     .flatMap(ref => catalog.find(ref) ?? [])
     .filter(({ restarts }) => restarts)
-  const contents = await Promise.all(configs.map(async config => contentOf(config, await reader.find(config.ref))))
+  const contents = await Promise.all(configs.map(config => readContent(reader, config)))
   const revisions: string[] = []
-  for (const content of contents) {
+  for (const [, content] of contents) {
     if (content instanceof Late) return content
     const revision = content.metadata.annotations?.[revisionAnnotation]
     if (revision) revisions.push(`${content.kind}/${content.metadata.name}=${revision}`)

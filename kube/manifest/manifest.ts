@@ -88,6 +88,7 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
   let lastRead: Awaited<ReturnType<typeof readDesired>> | undefined
   let needsValidation = !(writes && builtInKind(ref))
   let wasWritten = false
+  const services = (declared.services ?? []).map(ref => ({ kind: 'manifest', id: catalog.find(ref)?.id ?? '' }))
 
   async function read(reader: ClusterReader, reads = 1): Promise<Answer<Comparison>> {
     lastRead = await readDesired(reader, catalog, declared)
@@ -136,6 +137,7 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
     kind: 'manifest',
     id,
     asksEarly: true,
+    ...(services.length > 0 && { after: services }),
     probe: { of: 'api', target: cluster, read: (reader: ClusterReader) => read(reader) },
     diff: current => (current.is === 'absent' ? [creation] : current.state.differs),
     refuse(current, will) {
@@ -153,7 +155,8 @@ export function manifest(declared: Declared, catalog: Catalog, writes = false): 
       return [{ attribute: 'object', name: file, before: null, after }]
     },
     async apply(on, current) {
-      const [live, desired] = lastRead ?? (await readDesired(on, catalog, declared))
+      const [live, desired] =
+        lastRead && !(lastRead[1] instanceof Late) ? lastRead : await readDesired(on, catalog, declared)
       if (desired instanceof Late) throw new Error(`${desired.what} was asked for before it is known`)
       wasWritten = true
       if (live && current.is === 'present' && current.state.replace) await deleteAll(on, [live])

@@ -47,7 +47,8 @@ function batchOf(declared: Declared): string {
   const rank = rankOf(declared)
   // A Service may take its port from another one, and a webhook may expect custom resources in the order of their kinds.
   if (ranks[rank]?.includes('fixed NodePort')) return declared.id
-  return isCustom(declared.ref) ? declared.ref.kind : String(rank)
+  const batch = isCustom(declared.ref) ? declared.ref.kind : String(rank)
+  return declared.services?.length ? `${batch}, with cluster IPs` : batch
 }
 
 function stagesOf(bundle: Bundle, objects: readonly Declared[], catalog: Catalog): readonly Stage[] {

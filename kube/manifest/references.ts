@@ -76,6 +76,12 @@ export function podFields(object: AnyObject): readonly Field[] {
 export const containerFields = (object: AnyObject): readonly Field[] =>
   podFields(object).flatMap(pod => containerLists.flatMap(list => fieldsAt([pod], list)))
 
+/** The `nfs` of a PersistentVolume, or of each NFS volume of a workload's pods. */
+export const nfsFields = (object: AnyObject): readonly Field[] =>
+  kindOf(object) === 'PersistentVolume'
+    ? fieldsAt([rootOf(object)], 'spec.nfs')
+    : fieldsAt(podFields(object), 'volumes.nfs')
+
 /** A claim itself, or the claim templates of a StatefulSet. */
 export const claimFields = (object: AnyObject): readonly Field[] =>
   kindOf(object) === 'PersistentVolumeClaim'

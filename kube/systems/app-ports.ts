@@ -1,8 +1,16 @@
-/** The NodePorts that apps ask for. A system cannot find them with `systemsOf`, which would call its own `use`. */
+/** What apps have beyond other systems. A system cannot find it with `systemsOf`, which would call its own `use`. */
 import type { RoleView } from '../../engine/play/roles/role.ts'
+import type { Replacements } from '../manifest/replacements.ts'
 import { type AnySystem, systemsFact } from './system.ts'
 
-export type AppSystem = AnySystem & { readonly nodePorts?: readonly number[] }
+export type AppSystem = AnySystem & {
+  readonly nodePorts?: readonly number[]
+  readonly replacements?: Replacements
+  /** The keys of its entry's `replace`, which need no advice. */
+  readonly knownTexts?: readonly string[]
+  /** The folders of the export that its volumes name. */
+  readonly nfsFolders?: readonly string[]
+}
 
 /** `port`, or the next higher one that neither an app nor `reserved` has. */
 export function yieldNodePort(view: RoleView, port: number, reserved: readonly number[] = []): number {

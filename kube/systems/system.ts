@@ -46,6 +46,8 @@ export interface Use {
   readonly disturbs?: string
   /** Effect of `demo` on users, printed before the prompt. Without it the system has no demo. */
   readonly shows?: string
+  /** For a sample that users replace by their own app: the variables that turn it off, which a conflict advises. */
+  readonly turnedOffBy?: string
   /** A warning about the chosen variables: printed at the end of every `up`. */
   readonly warning?: string
   /** How to start using the system, from a node's address or with a command for this lab: printed at the end of `up`. */
@@ -156,6 +158,7 @@ const useFields: Record<keyof Use, true> = {
   opensOnControlPlanes: true,
   unsupportedOn: true,
   warning: true,
+  turnedOffBy: true,
 }
 const needsFields: Record<keyof NonNullable<Use['needs']>, true> = { workers: true, storage: true }
 

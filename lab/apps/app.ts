@@ -22,6 +22,7 @@ import {
 import type { Progress } from '../../kube/manifest/read/renderers.ts'
 import { readManifests, showSource } from '../../kube/manifest/read/sources.ts'
 import type { AppSystem } from '../../kube/systems/app-ports.ts'
+import { nfsServer } from '../../roles/nfs-server/role.ts'
 import { planBuilds } from './builds.ts'
 import { isDockerfile } from './dockerfiles.ts'
 import { formatDeployment, formatPath } from './entry-text.ts'
@@ -29,6 +30,7 @@ import { adaptGateways, needsLabGateway } from './gateways.ts'
 import { adaptToPlatform, bindVolumes } from './platform.ts'
 import { checkPrebuild, findOutdatedPrograms, listPrebuildFiles, type Prebuild, readPrebuild } from './prebuild.ts'
 import { type Deployment, type Findings, findDeployments, listProjectFiles } from './project.ts'
+import { planReplacements, withPlainTexts } from './replace.ts'
 import { addSecretsAndConfigMaps, listSuppliedFiles, omitObjects } from './supplied.ts'
 
 export interface App extends Findings {
@@ -50,16 +52,22 @@ type AppsOfLab = Pick<LabHosts, 'apps' | 'file' | 'groups'> &
   Pick<ChartSource, 'kubernetesVersion'> & {
     /** The value of `vars.ingress.gatewayApi`. */
     readonly gatewayApi?: string
+    /** The folder that the storage host exports. */
+    readonly exportPath?: string
   }
 
 /** Reads and renders all apps. Bad input does not throw: it is reported in `mistakes`. */
 export async function readApps(
-  { apps = {}, file, groups, kubernetesVersion, gatewayApi }: AppsOfLab,
+  { apps = {}, file, groups, kubernetesVersion, gatewayApi, exportPath = nfsServer.vars.path }: AppsOfLab,
   progress?: Progress,
 ): Promise<readonly App[]> {
-  const parsedApps = []
+  const read = []
   for (const [name, entry] of Object.entries(apps))
-    parsedApps.push(await readApp(name, { ...entry, kubernetesVersion }, file, progress))
+    read.push(await readApp(name, { ...entry, kubernetesVersion }, file, progress))
+  const parsedApps = read.map((app, _, all) => ({
+    ...app,
+    ...planReplacements(app, { groups, exportPath, apps: all }),
+  }))
   const objectsOf = (documents: readonly ParsedObject[]) => documents.map(({ object }) => object)
   const objects = parsedApps.flatMap(({ documents }) => objectsOf(documents))
   const needsGatewayApi = gatewayApi !== 'never' && needsLabGateway(objects)
@@ -70,7 +78,7 @@ export async function readApps(
     boundClaims: bindVolumes(parsedApps.map(({ documents }) => objectsOf(documents))),
     hasNfs: (groups.get('storage') ?? []).length > 0,
   }
-  return parsedApps.map(({ name, entry, documents: written, builds, prebuild, findings }) => {
+  return parsedApps.map(({ name, entry, documents: written, replacements, folders, builds, prebuild, findings }) => {
     const documents = needsGatewayApi ? adaptGateways(written, objects, findings) : written
     const { namespace, ingress, requires = [] } = entry
     const use = {
@@ -85,6 +93,9 @@ export async function readApps(
       vars: {},
       requires: [...new Set([...adaptToPlatform(objectsOf(documents), { ...lab, ingress }, findings), ...requires])],
       use: () => use,
+      replacements,
+      knownTexts: Object.keys(entry.replace ?? {}),
+      nfsFolders: folders,
       nodePorts: objectsOf(documents).flatMap(object => (object.kind === 'Service' ? nodePortsOf(object) : [])),
     }
     const objectNames = JSON.stringify([namespace, objectsOf(documents).map(refOf)])
@@ -125,13 +136,14 @@ async function readApp(
     findings.notes.unshift(`${counted(all.length, 'object')} from ${from.join(', ')}`)
     for (const { place, message, isWarning } of notes)
       findings[isWarning ? 'warnings' : 'notes'].push(`${place}: ${message}`)
-    const objects = await addSecretsAndConfigMaps(omitObjects(all, entry, findings), entry, resolverIn(base), findings)
+    const supplied = await addSecretsAndConfigMaps(omitObjects(all, entry, findings), entry, resolverIn(base), findings)
+    const objects = withPlainTexts(supplied, entry.replace)
     const builds = await planBuilds({ name, entry, base, prebuild }, objects, findings, progress)
     findings.warnings.push(...findOutdatedPrograms({ entry, base, prebuild }, Object.values(builds)))
-    return { name, entry, findings, documents: objects, builds, prebuild }
+    return { name, entry, findings, documents: objects, written: supplied, builds, prebuild }
   } catch (error) {
     findings.mistakes.push(...toParseFailure(error).mistakes)
-    return { name, entry, findings, documents: [], builds: {}, prebuild }
+    return { name, entry, findings, documents: [], written: [], builds: {}, prebuild }
   }
 }
 

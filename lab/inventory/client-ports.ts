@@ -2,9 +2,9 @@ import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { Run } from '../../engine/play/run/run.ts'
 import { sharedTarget } from '../../engine/play/steps/hosts.ts'
 import { cluster, pickControlPlane } from '../../kube/api/cluster.ts'
-import type { Service } from '../../kube/api/objects.ts'
-import { loadBalancerHostOf } from '../../roles/load-balancer/role.ts'
+import type { KubeObject, Service } from '../../kube/api/objects.ts'
 import { ownerLabelOf, ownerOf } from '../../kube/manifest/ownership.ts'
+import { loadBalancerHostOf } from '../../roles/load-balancer/role.ts'
 import { systems, systemsIn } from './lab-systems.ts'
 import { type WebAccess, withBrowserUrls } from './web-names.ts'
 
@@ -16,7 +16,7 @@ export interface ClientPort {
   readonly description: string
 }
 
-export const serviceName = ({ metadata }: Service): string => `${metadata.namespace}/${metadata.name}`
+export const serviceName = ({ metadata }: KubeObject): string => `${metadata.namespace}/${metadata.name}`
 
 /** The Services of all namespaces; none without a cluster. */
 export async function listServices(run: Run): Promise<readonly Service[]> {
@@ -53,17 +53,20 @@ export function clientPorts(run: Run, services: readonly Service[]): readonly Cl
   return [...hostPorts, ...nodePorts]
 }
 
-/** Whether the Service is part of the cluster or of a system that andamio ships, and not the user's. */
-export const isBundled = (lab: Pick<Run['lab'], 'name'>, service: Service): boolean =>
-  serviceName(service) === 'kube-system/kube-dns' ||
-  systems.some(({ name }) => ownerOf(lab.name, name) === ownerLabelOf(service))
+/** Whether the object is the cluster's DNS, or part of a system that andamio ships, and so not the user's. */
+export const isBundled = (lab: Pick<Run['lab'], 'name'>, object: KubeObject): boolean =>
+  serviceName(object) === 'kube-system/kube-dns' ||
+  systems.some(({ name }) => ownerOf(lab.name, name) === ownerLabelOf(object))
 
 /** With `externalTrafficPolicy: Local`, a node without a pod of the Service drops requests, like a firewall. */
 const answersOnEveryNode = ({ spec }: Service): boolean => spec.externalTrafficPolicy !== 'Local'
 
 /** The ports that andamio may open a connection to, to find out whether a firewall is in the way. */
 export const listTestablePorts = (run: Run, services: readonly Service[]): readonly ClientPort[] =>
-  clientPorts(run, services.filter(service => isBundled(run.lab, service) && answersOnEveryNode(service)))
+  clientPorts(
+    run,
+    services.filter(service => isBundled(run.lab, service) && answersOnEveryNode(service)),
+  )
 
 /** Whether this machine reaches the NodePorts of a node without `forward`. Connects only to a bundled one. */
 export async function isNodePortDirect(run: Run, node: string, services: readonly Service[]): Promise<boolean> {

@@ -69,7 +69,11 @@ export async function loadApps(
   const { readApps } = await import('../apps/app.ts')
   const kubernetesVersion = desiredVersion(inventoryView(lab, ''))
   gatewayApi ??= inventoryView(lab, sharedTarget).varsOf(ingress).gatewayApi
-  const apps = await readApps({ ...lab, kubernetesVersion, gatewayApi }, message => stderr.write(`${message}\n`))
+  const [storage = ''] = lab.groups.get('storage') ?? []
+  const exportPath = inventoryView(lab, storage).varsOf(roles.nfsServer).path
+  const apps = await readApps({ ...lab, kubernetesVersion, gatewayApi, exportPath }, message =>
+    stderr.write(`${message}\n`),
+  )
   const names = [...known.map(({ name }) => name), ...Object.keys(lab.apps)]
   return apps.map(app => {
     const { name, requires = [] } = app.system
@@ -139,6 +143,9 @@ function lintOwnObjects(catalog: Catalog, { lab, apps, known, app }: Files): rea
     apps: appNames,
     serviceSubnet: expectedServiceSubnet(lab),
     buildOf: buildsOf(apps),
+    hosts: lab.hosts.flatMap(({ name, size }) => [name, ...stringsAt(size, 'address', 'internal')]),
+    controlPlane: lab.groups.get(controlPlaneGroup)?.[0],
+    knownTexts: apps.flatMap(({ system }) => system.knownTexts ?? []),
     outsideNetworks: lab.hosts.flatMap(({ vars }) => stringsAt(vars, `${roles.serviceNetwork.name}.except`)),
     // A Corefile in the inventory may define Docker's names.
     lacksDockerDesktop:

@@ -96,6 +96,7 @@ export const wordings: Wordings = {
   'standalone-kubelet': always('configure', 'the kubelet'),
   'static-pods': always('update', 'the static pods'),
   'storage-address': always('update', '%s'),
+  'volume-replaced': always('update', '%s'),
   webhooks: always('update', 'webhooks'),
 
   // The lab on this machine.

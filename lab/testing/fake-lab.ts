@@ -181,6 +181,7 @@ export class FakeLab {
     }
     const patch = (ref: ObjectRef, change: unknown) =>
       this.#answer(`patch ${ref.kind}`, () => this.edit(ref.kind, ref.name, change))
+    const forward = () => Promise.reject(new Error('(SSH) Channel open failure: Connection refused'))
     const reminders: string[] = []
     const changed = new Set<string>()
     const run = partialRun({
@@ -200,7 +201,7 @@ export class FakeLab {
       values: new SharedValues(({ host, script }) => this.#readOn(host, script)),
       remind: (text: string) => reminders.push(text),
       emit: event => this.events.push(event),
-      session: async () => ({ facts: Promise.resolve({}), connection: {} }),
+      session: async () => ({ facts: Promise.resolve({}), connection: { forward } }),
       api: async () => present({ reader, writerFor: () => ({ ...reader, patch }) }),
       view: (host: string) =>
         inventoryView(labOf([...this.found.keys()], this.#groups), host, { [systemsFact]: this.systems }),

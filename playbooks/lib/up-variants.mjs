@@ -47,5 +47,6 @@ const updateApp = ({ play, parallel, roles, registry, cluster, internal }) => [
   play('Push images', { on: registry, roles: [roles.images] }),
   internal.removeOldBuilds(),
   internal.credentials(),
+  internal.prepareAppVolumes(),
   play('Apply manifests in order', { on: cluster, roles: [roles.manifests] }),
 ]

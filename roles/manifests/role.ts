@@ -7,12 +7,14 @@ import { Secret } from '../../engine/shell/secret.ts'
 import { nodePortsOf } from '../../kube/api/errors.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import { afterAddressChange } from '../../kube/backup/nfs-volumes.ts'
-import { type Bundle, Catalog } from '../../kube/manifest/catalog.ts'
+import { type Bundle, Catalog, type ClusterIps } from '../../kube/manifest/catalog.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
 import type { PruneOptions } from '../../kube/manifest/leftovers.ts'
 import { ownerOf } from '../../kube/manifest/ownership.ts'
 import { declaredObjects, manifestResources } from '../../kube/manifest/pipeline.ts'
+import { withAddresses } from '../../kube/manifest/replacements.ts'
 import { mapNodePorts } from '../../kube/manifest/update.ts'
+import type { AppSystem } from '../../kube/systems/app-ports.ts'
 import { type Credentials, credentialsFact } from '../../kube/systems/credentials.ts'
 import { imagesOfSystem } from '../../kube/systems/images.ts'
 import { type AnySystem, dataName, ownFolder, selectedApp, systemsOf, type Use } from '../../kube/systems/system.ts'
@@ -95,17 +97,19 @@ function readCatalog(
     const system = byName.get(name)?.name
     return { ...readFolder(name, { ...data, image: imagesOf(system).image }), system }
   })
-  const systemBundles = systems.flatMap(({ system, use: { manifests = [], documents, namespace } }) => {
-    const { name } = system
+  const systemBundles = systems.flatMap(({ system, use: { manifests = [], documents, namespace, turnedOffBy } }) => {
+    const { name, replacements }: AppSystem = system
     const { image, replace } = imagesOf(name)
     const bundles = manifests.map(folder =>
       readFolder(folder, { ...data, image }, ownFolder(system, 'manifests', folder)),
     )
-    if (documents) bundles.push({ name, documents, isEmpty: documents.length === 0 })
+    const addressed = replacements?.size ? documents?.map(one => withAddresses(one, replacements, view.lab)) : documents
+    if (addressed) bundles.push({ name, documents: addressed, isEmpty: addressed.length === 0 })
     return bundles.map(bundle => ({
       ...mapObjects(bundle, replace),
       system: name,
       namespace,
+      turnedOffBy,
       requires: requiredBy(name),
     }))
   })
@@ -123,8 +127,8 @@ const mapObjects = (bundle: Bundle, change: (object: AnyObject) => AnyObject): B
     ...document,
     object: change(object),
     ...(render && {
-      render() {
-        const rendered = render()
+      render(clusterIps?: ClusterIps) {
+        const rendered = render(clusterIps)
         return rendered instanceof Late ? rendered : change(rendered)
       },
     }),

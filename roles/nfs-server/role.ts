@@ -1,6 +1,6 @@
 import { defineFact } from '../../engine/play/roles/fact.ts'
-import { addressesOf, defineRole } from '../../engine/play/roles/role.ts'
-import type { Resource } from '../../engine/resource/resource.ts'
+import { addressesOf, defineRole, type RoleView } from '../../engine/play/roles/role.ts'
+import type { AnyResource, Resource } from '../../engine/resource/resource.ts'
 import { aptPackages } from '../../engine/resources/apt-packages.ts'
 import { assertion } from '../../engine/resources/assertion.ts'
 import { directory } from '../../engine/resources/directory.ts'
@@ -10,6 +10,7 @@ import { nfsExport, type OtherClients } from '../../engine/resources/nfs-export.
 import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import type { AppSystem } from '../../kube/systems/app-ports.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
 import { dataFolder } from './data-folder.ts'
 
@@ -49,6 +50,7 @@ export const nfsServer = defineRole({
           ? dataFolder(`${path}/${folder}`, uid)
           : directory({ path: `${path}/${folder}`, owner: uid, mode: '0770' }),
       ),
+      ...appFolders(view).filter(({ id }) => ![...folders, ...shared].some(folder => id === `${path}/${folder}`)),
       // Pods on leaving nodes use the export until they are drained; `nfsServerNarrowed` removes these nodes
       // afterwards.
       nfsExport({ path, to: nodes, options: exportOptions(uid), others: lab.fact(leavingNodesFact) }),
@@ -58,6 +60,14 @@ export const nfsServer = defineRole({
     ]
   },
 })
+
+/** The folders that the volumes of apps, or of one app, name. Their modes stay: a database may need 0700. */
+export function appFolders(view: RoleView, only?: string): readonly AnyResource[] {
+  const apps: readonly AppSystem[] = systemsOf(view).map(({ system }) => system)
+  const paths = apps.filter(({ name }) => (only ?? name) === name).flatMap(({ nfsFolders = [] }) => nfsFolders)
+  const { uid } = view.varsOf(nfsServer)
+  return [...new Set(paths)].sort().map(path => directory({ path, owner: uid, preserve: true }))
+}
 
 /** Applied after nodes that leave the cluster were drained. */
 export const nfsServerNarrowed = defineRole({

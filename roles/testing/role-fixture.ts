@@ -45,6 +45,7 @@ export function viewOf({ host, facts = {}, absentHosts = [], others = {} }: LabF
       firstSelected: group => groups[group]?.[0],
       addressOf: name => new Late(`address of ${name}`, () => address(name)),
       publicAddressOf: name => new Late(`public address of ${name}`, () => address(name)),
+      clientAddressOf: name => new Late(`address of ${name} for clients`, () => address(name)),
       varsOf: (_, role) => view.varsOf(role),
       fact: <T>(name: Fact<T>) => new Late(name, () => allFacts[name] as T | undefined),
     },

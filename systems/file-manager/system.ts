@@ -23,6 +23,7 @@ export default defineSystem({
         credentials,
         ...(variant.storage && { storage: variant.storage }),
         needs: { workers: 1 },
+        turnedOffBy: `file-manager: { variant: ${noVariant} }`,
         ...(variant.shared && {
           disturbs:
             'This deletes servers of the file manager, stops a worker, and restarts all workers: pods on them end.',

@@ -38,6 +38,8 @@ export interface RoleView {
     addressOf(host: string): Late<string>
     /** Address for clients outside the hosts' network. In a cloud: the public IP, which changes at each start. */
     publicAddressOf(host: string): Late<string>
+    /** Address at which a client on this machine reaches the host's ports: 127.0.0.1 if they need `forward`. */
+    clientAddressOf(host: string): Late<string>
     /**
      * A fact by its name: `facts of HOST`, `os of HOST`, `addresses of HOST`, or one that an earlier step provides.
      * Throws for a name that no step provides.
@@ -190,6 +192,7 @@ export function inventoryView(lab: LabHosts, host: string, facts: Readonly<Recor
       firstSelected: group => lab.groups.get(group)?.find(name => lab.selected.includes(name)),
       addressOf: name => new Late<string>(`address of ${name}`, () => undefined),
       publicAddressOf: name => view.lab.addressOf(name),
+      clientAddressOf: name => view.lab.addressOf(name),
       fact: <T>(name: Fact<T>) => new Late(name, () => facts[name] as T | undefined),
       varsOf: (name, role) => resolveVars(role, inventoryVarsOf(lab, name, role.name), view),
     },

@@ -74,7 +74,7 @@ export class Ports {
 
   /** An address that no other host shares, for URLs; undefined unless the host is running. */
   addressOf(name: string): string | undefined {
-    const host = this.#hostsning().find(host => host.name === name)
+    const host = this.#running().find(host => host.name === name)
     return host && (this.#isBehindGateway(host) ? host.address : host.endpoint.address)
   }
 
@@ -171,11 +171,11 @@ export class Ports {
   #requireRunning(target: string): void {
     const { found } = this.#hosts
     if (found.has(target) && found.get(target)?.is !== 'running') throw new Error(`${target} is not running`)
-    if (found.size > 0 && this.#hostsning().length === 0) throw new Error('no host is running')
+    if (found.size > 0 && this.#running().length === 0) throw new Error('no host is running')
   }
 
   #route(target: string, port: number): Route {
-    const hosts = this.#hostsning()
+    const hosts = this.#running()
     const host = hosts.find(({ name, address, endpoint }) => [name, address, endpoint.address].includes(target))
     if (host) {
       const directPort = this.#isBehindGateway(host) ? host.published?.get(port) : port
@@ -193,14 +193,14 @@ export class Ports {
     }
   }
 
-  #hostsning(): readonly RunningHost[] {
+  #running(): readonly RunningHost[] {
     return [...this.#hosts.found].flatMap(([name, found]) => (found.is === 'running' ? [{ ...found, name }] : []))
   }
 
   /** Whether SSH goes through a jump host or a forwarded port, so other ports are not reachable at its address. */
   #isBehindGateway({ name, endpoint, published }: RunningHost): boolean {
     const sharesAddress = (other: RunningHost) => other.name !== name && other.endpoint.address === endpoint.address
-    return endpoint.jump.length > 0 || published !== undefined || this.#hostsning().some(sharesAddress)
+    return endpoint.jump.length > 0 || published !== undefined || this.#running().some(sharesAddress)
   }
 }
 

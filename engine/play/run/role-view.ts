@@ -6,10 +6,12 @@ import { type Fact, hostFact } from '../roles/fact.ts'
 import { inventoryVarsOf, type RoleView, resolveVars } from '../roles/role.ts'
 import { type Facts, unknownNameError } from './facts.ts'
 import type { Hosts } from './hosts.ts'
+import type { Ports } from './ports.ts'
 
 interface ViewedRun extends Pick<RunCore, 'options' | 'lab'> {
   readonly hosts: Hosts
   readonly facts: Facts
+  readonly ports: Ports
 }
 
 export function createRoleView(run: ViewedRun, host: string, onMissingFact: (host: string) => void): RoleView {
@@ -53,6 +55,10 @@ export function createRoleView(run: ViewedRun, host: string, onMissingFact: (hos
           const found = hosts.found.get(name)
           return (found?.is === 'running' && found.publicAddress) || address
         }),
+      clientAddressOf(name) {
+        hosts.require(name)
+        return new Late(`address of ${name} for clients`, () => run.ports.clientAddressOf(name))
+      },
       varsOf: (host, role) => resolveVars(role, inventoryVarsOf(lab, host, role.name), view),
       fact<T>(name: Fact<T>) {
         const factHost = facts.hostOf(name, hosts)

@@ -1,11 +1,13 @@
 /** Lints the objects of a lab before it has a cluster. */
 
+import { isIPv4 } from 'node:net'
 import type { Schema } from '@cfworker/json-schema'
 import { isCustom } from '../../api/kinds.ts'
 import { defaultServiceSubnet } from '../../nodes/service-subnet.ts'
 import { type Catalog, type Declared, indexBy } from '../catalog.ts'
 import { fieldAt } from '../read/parsed.ts'
 import { valuesAt } from '../references.ts'
+import { addOldAddresses, findOldAddresses, isOutside } from './addresses.ts'
 import { findAutoscalersWithoutRequests } from './autoscalers.ts'
 import { findDatabaseProblems } from './databases.ts'
 import { type BuildOf, findMisdirectedProbes } from './dockerfiles.ts'
@@ -32,6 +34,11 @@ interface Lab {
   readonly outsideNetworks?: readonly string[]
   /** No Docker Desktop runs the hosts, or answers their DNS queries. */
   readonly lacksDockerDesktop?: boolean
+  /** The names of the hosts, and their addresses if the inventory has them. */
+  readonly hosts?: readonly string[]
+  readonly controlPlane?: string | undefined
+  /** Addresses that the inventory replaces or keeps. */
+  readonly knownTexts?: readonly string[]
 }
 
 /** Returns findings about `objects`. Their references are resolved in the whole catalog. */
@@ -46,6 +53,9 @@ export function lint(
     buildOf = () => undefined,
     outsideNetworks = [],
     lacksDockerDesktop = false,
+    hosts = [],
+    controlPlane = 'cp',
+    knownTexts = [],
   }: Lab,
 ): readonly Finding[] {
   if (objects.length === 0) return []
@@ -58,9 +68,12 @@ export function lint(
     for (const declared of ofKind)
       if (!schema) unknown.push(declared)
       // Skip templates that will be rendered again: they still contain placeholders.
-      else if (!('render' in declared))
+      else if (isApp(declared) || !('render' in declared))
         invalid.push(...findInvalidFields(declared, schema, definitions ?? {}, serviceSubnet))
   }
+  const oldAddresses = findOldAddresses(objects.filter(isApp), buildOf, { hosts, controlPlane, serviceSubnet }).filter(
+    ({ text }) => !knownTexts.includes(text) && !isOutside(text, outsideNetworks),
+  )
   const mayBeMutated = ['MutatingWebhookConfiguration', 'MutatingAdmissionPolicy'].some(
     kind => catalog.ofKind(kind).length > 0,
   )
@@ -82,7 +95,15 @@ export function lint(
     ...findEarlyHooks(catalog, objects),
     ...findProgramProblems(objects, buildOf),
     ...findMisdirectedProbes(catalog, objects, buildOf),
-    ...findVariableProblems(catalog, objects, buildOf, { serviceSubnet, outsideNetworks, lacksDockerDesktop }),
+    ...addOldAddresses(
+      findVariableProblems(catalog, objects, buildOf, {
+        serviceSubnet,
+        lacksDockerDesktop,
+        outsideNetworks: [...outsideNetworks, ...knownTexts.filter(text => isIPv4(text))],
+      }),
+      oldAddresses,
+      serviceSubnet,
+    ),
   ]
 }
 

@@ -361,7 +361,12 @@ test.each<[string, (lab: FakeLab) => unknown, ...unknown[]]>([
     0,
     'Service default/web > kubectl -n default edit service web',
   ]),
-  ['a declared port on which nothing listens', lab => lab.openPorts.pop(), 0, 'Service default/web > kubectl -n default logs web-1'],
+  [
+    'a declared port on which nothing listens',
+    lab => lab.openPorts.pop(),
+    0,
+    'Service default/web > kubectl -n default logs web-1',
+  ],
   [
     'an open port that is not declared',
     lab => {

@@ -6,7 +6,17 @@ import type { Run } from '../../../engine/play/run/run.ts'
 import { type AnyObject, type Pod, refOf, type Service, showRef } from '../../../kube/api/objects.ts'
 import { type ClusterReader, listWorkloads } from '../../../kube/api/reader.ts'
 import {
-  describeClosedPort, endpointsOf, findClosed, hasSelector, type ListenersByPod, podsOf, portsOf, readListeners, selects, type ServicePort, tcpPortsOf,
+  describeClosedPort,
+  endpointsOf,
+  findClosed,
+  hasSelector,
+  type ListenersByPod,
+  podsOf,
+  portsOf,
+  readListeners,
+  type ServicePort,
+  selects,
+  tcpPortsOf,
 } from '../../../kube/checks/service-ports.ts'
 import { isManagedByLab, isPatchedByUs, isSetByKubectl } from '../../../kube/manifest/ownership.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
@@ -33,7 +43,10 @@ export async function serviceCauses(
   )
   const [workloads, listeners] = await Promise.all([
     withoutPods.length === 0 ? [] : listWorkloads(reader),
-    readListeners(run.reach(), doubtful.flatMap(service => endpointsOf(service, pods))),
+    readListeners(
+      run.reach(),
+      doubtful.flatMap(service => endpointsOf(service, pods)),
+    ),
   ])
   return withSelector.flatMap((service): readonly Cause[] => {
     const { namespace, name } = service.metadata
@@ -43,7 +56,8 @@ export async function serviceCauses(
       : findPortProblem(service, endpointsOf(service, pods), listeners)
     if (problem === undefined) return []
     const cause = { part, message: `${part} ${problem.message}` }
-    if (problem.pod) return [{ ...cause, next: kubectl(run.lab, `-n ${namespace} logs ${problem.pod}`), severity: 'warning' }]
+    if (problem.pod)
+      return [{ ...cause, next: kubectl(run.lab, `-n ${namespace} logs ${problem.pod}`), severity: 'warning' }]
     const args = withoutPods.includes(service) ? 'get pods --show-labels' : `edit service ${name}`
     const next = kubectl(run.lab, `-n ${namespace} ${args}`)
     const field = withoutPods.includes(service) ? 'selector' : 'ports'
@@ -77,7 +91,11 @@ function isUndeclared({ port, targetPort = port }: ServicePort, endpoints: reado
 }
 
 /** A container need not declare its ports, so an undeclared port is a problem only if nothing listens on it. */
-function findPortProblem(service: Service, endpoints: readonly Pod[], listeners: ListenersByPod): ServiceProblem | undefined {
+function findPortProblem(
+  service: Service,
+  endpoints: readonly Pod[],
+  listeners: ListenersByPod,
+): ServiceProblem | undefined {
   for (const port of tcpPortsOf(service)) {
     const message = describeClosedPort(port, endpoints, listeners)
     if (message === undefined) continue
@@ -85,7 +103,9 @@ function findPortProblem(service: Service, endpoints: readonly Pod[], listeners:
     if (!closed) return { message }
     if (!isUndeclared(port, endpoints)) return { message, pod: closed.metadata.name }
     const declared = [...new Set(endpoints.flatMap(portsOf).map(({ containerPort }) => containerPort))].join(', ')
-    return { message: `forwards port ${port.port} to targetPort ${port.targetPort}, which its pods refuse; they declare ${declared}` }
+    return {
+      message: `forwards port ${port.port} to targetPort ${port.targetPort}, which its pods refuse; they declare ${declared}`,
+    }
   }
   return undefined
 }

@@ -107,7 +107,8 @@ export async function examinePorts(
     const ports = backends.map(({ service, port, endpoints }): AppPort => {
       const problem = describeClosedPort(port, endpoints, listeners)
       const isKnown = endpoints.some(({ metadata }) => listeners.has(metadata.uid))
-      const state = endpoints.length === 0 && hasSelector(service) ? 'no ready pod' : isKnown ? 'listening' : 'not tried'
+      const state =
+        endpoints.length === 0 && hasSelector(service) ? 'no ready pod' : isKnown ? 'listening' : 'not tried'
       const outcome = { text: problem ?? state, isFailure: problem !== undefined }
       return { service, port, scheme: findScheme(service, port, pods, routes), outcome }
     })

@@ -12,7 +12,14 @@ import { selectedApp } from '../../../kube/systems/system.ts'
 import { allImages, buildsInLab } from '../../../roles/images/role.ts'
 import { manifestObjects } from '../../../roles/manifests/role.ts'
 import { findWebAccess } from '../../daemons/background-forward.ts'
-import { type ClientPort, clientPorts, isNodePortDirect, listServices, pickNode, serviceName } from '../../inventory/client-ports.ts'
+import {
+  type ClientPort,
+  clientPorts,
+  isNodePortDirect,
+  listServices,
+  pickNode,
+  serviceName,
+} from '../../inventory/client-ports.ts'
 import { objectsOf } from '../../inventory/lab-apps.ts'
 import { chosenSystems, systems } from '../../inventory/lab-systems.ts'
 import { toBrowserUrl, type WebAccess } from '../../inventory/web-names.ts'
@@ -177,7 +184,11 @@ async function tryAddress(run: Run, app: string, address: Address): Promise<Trie
 
 const afterForward = (run: Run): string => `, while ${commandFor(run.lab, 'forward')} runs`
 
-async function listNodePorts(run: Run, ports: readonly AppPort[], all: readonly Service[]): Promise<readonly Address[]> {
+async function listNodePorts(
+  run: Run,
+  ports: readonly AppPort[],
+  all: readonly Service[],
+): Promise<readonly Address[]> {
   if (!ports.some(({ port }) => port.nodePort)) return []
   const target = pickNode(run)
   const isDirect = await isNodePortDirect(run, target, all)

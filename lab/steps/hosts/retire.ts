@@ -11,6 +11,7 @@ import { findDrainLosses, listUndeclaredNodes, nodesPruned } from '../../../kube
 import { leavingNodesFact } from '../../../roles/nfs-server/role.ts'
 import { listUserFileLosses } from '../../state/losses.ts'
 import { refuseLostControlPlane } from '../cluster/survey.ts'
+import { replaceAppVolumes } from '../storage/app-volumes.ts'
 import { refuseEmptyExport, refuseLostExport, writeExportMarkers } from '../storage/export-move.ts'
 import { findDiskLosses } from '../storage/host-data.ts'
 import { noteNewExport, replaceStaleMounts } from '../storage/stale-mounts.ts'
@@ -59,6 +60,7 @@ export function retire(after?: Step): Step {
         const [addressChange] = await Promise.all([readAddressChange(run), refuseEmptyExport(run)])
         writeExportMarkers(run)
         if (addressChange) await applyAddressChange(run, title, addressChange)
+        await replaceAppVolumes(run, title, addressChange)
         await replaceStaleMounts(run, title)
         const hosts = retiredHosts(run)
         if (nodes.length + hosts.length > 0) await confirmRetirement(run, [...new Set([...nodes, ...hosts])])

@@ -13,6 +13,7 @@ import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import type { PersistentVolume } from '../../../kube/api/objects.ts'
 import { surveyOf } from '../../../kube/control-plane/survey.ts'
 import { ownerLabelOf, ownerOf } from '../../../kube/manifest/ownership.ts'
+import { storageAnnotation } from '../../../kube/manifest/replacements.ts'
 import { showVolume } from '../../../kube/nodes/data.ts'
 import { manifests } from '../../../roles/manifests/role.ts'
 import { nfsServer } from '../../../roles/nfs-server/role.ts'
@@ -84,9 +85,10 @@ function mayStoreVolume(run: Run, host: string, volume: PersistentVolume): boole
 
 export const nfsPathOf = ({ spec }: PersistentVolume): string => spec.nfs?.path ?? ''
 
-/** Volumes of the provisioner and of systems with shared storage. An app's volume may use any other NFS server. */
+/** Volumes of the provisioner, of systems with shared storage, and of apps that map their server to `storage`. */
 export const usesLabExport = (run: Run, volume: PersistentVolume): boolean =>
   volume.metadata.annotations?.['pv.kubernetes.io/provisioned-by'] === 'andamio.dev/nfs' ||
+  storageAnnotation in (volume.metadata.annotations ?? {}) ||
   systemsIn(run)
     .flatMap(({ use: { storage, manifests = [] } }) => (storage && 'shared' in storage ? manifests : []))
     .some(folder => ownerOf(run.lab.name, folder) === ownerLabelOf(volume))

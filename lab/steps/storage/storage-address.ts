@@ -223,13 +223,13 @@ done`
 const taskFor = (id: string, change: Change, perform: (api: ClusterWriter) => Promise<void>): AnyResource =>
   task({ kind: storageAddressKind, id }, cluster, [change], perform)
 
-const claimOf = ({ spec: { claimRef } }: PersistentVolume): readonly ObjectRef[] =>
+export const claimOf = ({ spec: { claimRef } }: PersistentVolume): readonly ObjectRef[] =>
   claimRef?.name && claimRef.namespace
     ? [{ apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace: claimRef.namespace, name: claimRef.name }]
     : []
 
 /** A claim is Lost from the deletion of its volume until the controller's next pass. */
-const waitForRebindTask = (claim: ObjectRef): AnyResource =>
+export const waitForRebindTask = (claim: ObjectRef): AnyResource =>
   taskFor(showRef(claim), { attribute: 'volume', before: null, after: 'bound again' }, api =>
     api.until(
       `${showRef(claim)} to be bound`,

@@ -1,0 +1,105 @@
+/** Replaces the addresses of an earlier cluster in an app's objects by those of this lab. */
+import { isIPv4 } from 'node:net'
+import type { Json } from '../../engine/report/events.ts'
+import { Late } from '../../engine/resource/late.ts'
+import { kindOf } from '../api/kinds.ts'
+import { type AnyObject, keyOf, type ObjectRef } from '../api/objects.ts'
+import type { ClusterIps, Document } from './catalog.ts'
+import { type FieldPath, isMapping, type ParsedObject } from './read/parsed.ts'
+
+/** What takes the place of a text. `public` is where this machine reaches the NodePorts of that host. */
+export type Address = { readonly host: string } | { readonly public: string } | { readonly service: ObjectRef }
+
+/** By the literal text that is replaced. */
+export type Replacements = ReadonlyMap<string, Address>
+
+/** On a PersistentVolume whose server is the lab's storage host, at whatever address. */
+export const storageAnnotation = 'andamio.dev/on-storage-host'
+
+/** Stands for an address until it is known. RFC 5737 reserves it for documentation. */
+const unknownAddress = '192.0.2.1'
+
+/** A text does not match a part of a longer name or address: `10.0.0.1` is not in `10.0.0.11`. */
+function patternOf(text: string): string {
+  const literal = text.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
+  if (isIPv4(text)) return `(?<!\\w|\\d\\.)${literal}(?!\\w|\\.\\d)`
+  return `${/^\w/.test(text) ? '(?<!\\w[.-]?)' : ''}${literal}${/\w$/.test(text) ? '(?![.-]?\\w)' : ''}`
+}
+
+/** Replaces all texts in one pass. Where two begin at the same place, the longer one wins. */
+export function replaceTexts(value: string, texts: readonly string[], replace: (text: string) => string): string {
+  if (!texts.some(text => value.includes(text))) return value
+  const patterns = texts.toSorted((one, other) => other.length - one.length).map(patternOf)
+  return value.replace(new RegExp(patterns.join('|'), 'g'), replace)
+}
+
+/** A copy in which `change` has replaced each string. The `data` of a Secret is decoded for that. */
+export function mapStrings(object: AnyObject, change: (value: string, path: FieldPath) => string): AnyObject {
+  function changeEncoded(value: string, path: FieldPath): string {
+    const decoded = Buffer.from(value, 'base64').toString('latin1')
+    const changed = change(decoded, path)
+    return changed === decoded ? value : Buffer.from(changed, 'latin1').toString('base64')
+  }
+  function visit(value: Json, path: FieldPath): Json {
+    if (Array.isArray(value)) return value.map((item, index) => visit(item, [...path, index]))
+    if (isMapping(value))
+      return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, visit(item, [...path, key])]))
+    if (typeof value !== 'string') return value
+    return kindOf(object) === 'Secret' && path[0] === 'data' ? changeEncoded(value, path) : change(value, path)
+  }
+  return visit(object as Json, []) as AnyObject
+}
+
+/** Names and labels tie objects together, so an NFS server that is named after its Service must not change them. */
+const isIdentifier = (path: FieldPath): boolean =>
+  path.some(key => ['labels', 'matchLabels', 'selector'].includes(String(key))) ||
+  (path[0] !== 'data' && /^(name|namespace|image|[a-z]+(Class)?Name)$/.test(String(path.at(-1))))
+
+/** Replaces the texts that stand for addresses. A Service keeps those of Services, such as its own `clusterIP`. */
+export function replaceAddresses(
+  object: AnyObject,
+  replacements: Replacements,
+  replace: (text: string, path: FieldPath) => string,
+): AnyObject {
+  const texts = [...replacements].flatMap(([text, address]) =>
+    kindOf(object) === 'Service' && 'service' in address ? [] : text,
+  )
+  return mapStrings(object, (value, path) =>
+    isIdentifier(path) ? value : replaceTexts(value, texts, text => replace(text, path)),
+  )
+}
+
+interface HostAddresses {
+  addressOf(host: string): Late<string>
+  clientAddressOf(host: string): Late<string>
+}
+
+/** The document with this lab's addresses. It is rendered again when it is applied, if one is not known yet. */
+export function withAddresses(parsed: ParsedObject, replacements: Replacements, lab: HostAddresses): Document {
+  function lookUp(address: Address, clusterIps?: ClusterIps): Late<string> {
+    if ('host' in address) return lab.addressOf(address.host)
+    if ('public' in address) return lab.clientAddressOf(address.public)
+    return new Late(`cluster IP of Service ${address.service.name}`, () => clusterIps?.get(keyOf(address.service)))
+  }
+  function render(clusterIps?: ClusterIps) {
+    const unknown = new Map<Address, Late<string>>()
+    const object = replaceAddresses(parsed.object, replacements, text => {
+      const address = replacements.get(text) as Address
+      const late = lookUp(address, clusterIps)
+      if (late.value === undefined) unknown.set(address, late)
+      return late.value ?? unknownAddress
+    })
+    return { object, unknown }
+  }
+  const draft = render()
+  if (draft.unknown.size === 0) return { ...parsed, object: draft.object }
+  return {
+    ...parsed,
+    object: draft.object,
+    services: [...draft.unknown.keys()].flatMap(address => ('service' in address ? address.service : [])),
+    render(clusterIps) {
+      const { object, unknown } = render(clusterIps)
+      return [...unknown.values()][0] ?? object
+    },
+  }
+}
