@@ -3,6 +3,7 @@
 import { resolve } from 'node:path'
 import { type AndamioError, usageError } from '../../../engine/errors.ts'
 import { adviseRestore } from '../../../engine/inventory/command-for.ts'
+import type { Hosts } from '../../../engine/play/run/hosts.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { labelLab } from '../../../engine/report/text.ts'
@@ -58,7 +59,7 @@ export interface RestorePlan {
   readonly isEmpty: boolean
 }
 
-export const mismatchError = (run: Run, { file }: Backup, cause: string, next: string): AndamioError =>
+export const mismatchError = (run: Pick<Run, 'lab'>, { file }: Backup, cause: string, next: string): AndamioError =>
   usageError({ code: 'backup-mismatch', message: `${file} does not fit ${run.lab.file}`, cause, next })
 
 const advisePinning = (kubernetesVersion: string): string =>
@@ -126,14 +127,14 @@ function mapVolumesToHosts(run: Run, backup: Backup): RestorePlan['volumes'] {
   return [...new Map(placed.map(volume => [archiveSectionOf(volume), volume])).values()]
 }
 
-const isRunning = (run: Run, host: string): boolean => run.hosts.found.get(host)?.is === 'running'
+const isRunning = (hosts: Hosts, host: string): boolean => hosts.found.get(host)?.is === 'running'
 
 /** Checks the running hosts. Throws `foreign-cluster`, `version-not-pinned` or `disk-full`. */
 export async function checkHosts(
   run: Run,
   { backup, volumes, snapshot, kubernetesVersion }: RestorePlan,
 ): Promise<void> {
-  const running = (group: string) => run.hosts.inGroup(group).filter(host => isRunning(run, host))
+  const running = (group: string) => run.hosts.inGroup(group).filter(host => isRunning(run.hosts, host))
   for (const host of running('cluster').filter(host => !run.options.takeOver?.includes(host)))
     await assertNotForeignNode(run.reach(), host, `Choose another host, or reset it by force with --take-over ${host}.`)
   await refuseForeignEtcd(run)
@@ -146,18 +147,18 @@ export async function checkHosts(
   }
   // The snapshot, the database restored from it, and etcd's log.
   const etcdBytes = 2 * (snapshot?.bytes ?? backup.sections[controlPlaneSection]?.bytes ?? 0) + 128e6
-  for (const host of etcdHostsOf(run.reach()).filter(host => isRunning(run, host))) {
+  for (const host of etcdHostsOf(run.reach()).filter(host => isRunning(run.hosts, host))) {
     const { freeBytes } = await readDiskUsage(run, { host, path: `${nodePaths().stateDir}/restore` })
     requireFreeSpace(host, "etcd's data", etcdBytes, freeBytes)
   }
-  for (const volume of volumes.filter(({ host }) => isRunning(run, host))) {
+  for (const volume of volumes.filter(({ host }) => isRunning(run.hosts, host))) {
     const { freeBytes, diskBytes = 0 } = await readDiskUsage(run, volume)
     requireFreeSpace(volume.host, volume.path, volume.diskBytes, freeBytes + diskBytes)
   }
 }
 
 /** Whether a control plane's CA differs from the backup's: the cluster was recreated, or only shares the name. */
-export async function hasAnotherCluster(run: Run, { ca }: Backup): Promise<boolean> {
-  const answers = run.hosts.inGroup(controlPlaneGroup).map(host => run.reach().readOn(host, sh`cat ${nodePaths().ca}`))
+export async function hasAnotherCluster(hosts: Hosts, { ca }: Backup): Promise<boolean> {
+  const answers = hosts.inGroup(controlPlaneGroup).map(host => hosts.readOn(host, sh`cat ${nodePaths().ca}`))
   return (await Promise.all(answers)).some(answer => answer.is === 'present' && answer.state.trim() !== ca.trim())
 }

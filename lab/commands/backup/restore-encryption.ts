@@ -91,7 +91,8 @@ async function findCandidates(
   // Earlier releases saved only our file, even if the API server used another.
   const saved = isUserManaged && backup.encryptionFile === undefined ? undefined : backup.encryption
   // Every andamio cluster names its first key key1, so another cluster's key would match by mistake.
-  const holders = !isUserManaged && (await hasAnotherCluster(run, backup)) ? [] : run.hosts.inGroup(controlPlaneGroup)
+  const holders =
+    !isUserManaged && (await hasAnotherCluster(run.hosts, backup)) ? [] : run.hosts.inGroup(controlPlaneGroup)
   const plain = new Secret(encryptionConfig([{ name: identityProvider }]), { mixed: true })
   const found = await Promise.all([
     ...(snapshot ? snapshotConfigPaths.map(file => read(snapshot.host, snapshot.path + file)) : []),

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { present } from '../../../engine/resource/resource.ts'
+import { absent, present } from '../../../engine/resource/resource.ts'
 import type { KindRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { indexObjects } from '../../../kube/backup/object-index.ts'
@@ -27,7 +27,8 @@ test.each([
   [{ backup: { secondsBehind: { cp: 86_400 } } }, /1 new or edited object .*possibly incomplete/],
   [{ backup: { objects: storedIndex }, snapshot: {} }, /possibly incomplete, because a snapshot/],
 ])('the loss of objects by %j', async (differing, detail) => {
-  const run = Object.assign(new FakeLab().run(), { hostsIn: () => ['cp'], api: async () => present({ reader }) })
+  const run = new FakeLab().run()
+  Object.assign(run.hosts, { inGroup: () => ['cp'], readOn: async () => absent, api: async () => present({ reader }) })
   const plan = { time: new Date('2026-01-01T12:00:00Z'), volumes: [], ...differing } as unknown as RestorePlan
   expect(await findLosses(run, plan)).toMatchObject([{ detail: expect.stringMatching(detail), consent: 'yes' }])
 })

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs'
 import { AndamioError } from '../../../engine/errors.ts'
 import { hasHosts } from '../../../engine/play/context.ts'
+import type { Hosts } from '../../../engine/play/run/hosts.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { counted, truncateList } from '../../../engine/report/text.ts'
@@ -27,7 +28,7 @@ export async function findLosses(run: Run, plan: RestorePlan): Promise<readonly 
 
 /** For volumes whose hosts were stopped at first. Their `what` differs, because the user is asked once for each. */
 export async function findLossesAfterStart(
-  run: Run,
+  run: Pick<Run, 'hosts' | 'signal'>,
   plan: RestorePlan,
   volumes: RestorePlan['volumes'],
 ): Promise<readonly HostLoss[]> {
@@ -38,17 +39,17 @@ export async function findLossesAfterStart(
 const maxFileNames = 5
 
 async function findFileLosses(
-  run: Run,
+  { hosts, signal }: Pick<Run, 'hosts' | 'signal'>,
   { files }: RestorePlan,
   volume: RestorePlan['volumes'][number],
   what = `the present content of ${volume.path}`,
 ): Promise<readonly HostLoss[]> {
   const { host } = volume
   const lossOf = (detail: string): HostLoss => ({ host, what, detail, consent: 'yes' })
-  const state = run.hosts.found.get(host)?.is
+  const state = hosts.found.get(host)?.is
   if (state === 'absent') return []
   const differences =
-    state === 'running' && (await compareFolder((await run.hosts.session(host)).connection, volume, files, run.signal))
+    state === 'running' && (await compareFolder((await hosts.session(host)).connection, volume, files, signal))
   if (!differences) return [lossOf('which cannot be read now')]
   const text = describeDifferences(differences, 'file', maxFileNames)
   return text ? [lossOf(`with ${text}`)] : []
@@ -56,7 +57,7 @@ async function findFileLosses(
 
 /** Always a loss, because the comparison leaves out what Kubernetes manages, and the lab goes on changing. */
 async function findObjectLosses(run: Run, plan: RestorePlan): Promise<readonly HostLoss[]> {
-  const origin = (await hasAnotherCluster(run, plan.backup)) ? 'another cluster' : plan.isEmpty && 'an empty etcd'
+  const origin = (await hasAnotherCluster(run.hosts, plan.backup)) ? 'another cluster' : plan.isEmpty && 'an empty etcd'
   const what = origin ? `all objects (the backup is of ${origin})` : 'all later changes to its objects'
   const lossOf = (detail: string): HostLoss => ({ host: cluster.name, what, detail, consent: 'yes' })
   // An interrupted restore may have left an API server without a quorum, for which every request would wait.
@@ -64,7 +65,7 @@ async function findObjectLosses(run: Run, plan: RestorePlan): Promise<readonly H
   try {
     const { reader } = expectPresent(await run.hosts.api(cluster), 'The cluster')
     const index = origin ? {} : !plan.snapshot && plan.backup.objects
-    const { detail, isNew } = await (index ? compareByIndex(reader, index) : compareByTime(run, reader, plan))
+    const { detail, isNew } = await (index ? compareByIndex(reader, index) : compareByTime(run.hosts, reader, plan))
     return [lossOf(detail), ...(plan.volumes.length === 0 ? await findNewerVolumes(reader, isNew) : [])]
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
@@ -85,12 +86,12 @@ async function compareByIndex(reader: ClusterReader, index: ObjectIndex): Promis
 
 /** Misses what a revert or another restore has brought back with its old time. */
 async function compareByTime(
-  run: Run,
+  hosts: Hosts,
   reader: ClusterReader,
   { backup, snapshot, time }: RestorePlan,
 ): Promise<Comparison> {
   // A snapshot's timestamp already comes from its host's clock, so no lag applies.
-  const lags = snapshot ? [] : run.hosts.inGroup(controlPlaneGroup).map(host => backup.secondsBehind?.[host] ?? 0)
+  const lags = snapshot ? [] : hosts.inGroup(controlPlaneGroup).map(host => backup.secondsBehind?.[host] ?? 0)
   const since = time.getTime() - 1000 * Math.max(0, ...lags)
   const edited = await listEditedSince(reader, new Date(since))
   const names = edited.length > 0 ? ` (${truncateList(edited, 20).join(', ')})` : ''

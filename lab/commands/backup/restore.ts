@@ -5,11 +5,13 @@ import { join } from 'node:path'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { writePrivateFile } from '../../../engine/pki/authority.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
+import type { Hosts } from '../../../engine/play/run/hosts.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import type { Change } from '../../../engine/report/events.ts'
 import { megabytes } from '../../../engine/report/text.ts'
 import type { HostShell } from '../../../engine/resource/host-shell.ts'
+import type { Reach } from '../../../engine/resource/probe.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { readSection } from '../../../kube/backup/archive.ts'
@@ -72,7 +74,7 @@ export function restore(options: RestoreOptions): RestoreSteps {
       await checkSkippedVolumes(run, plan)
       await checkHosts(run, plan)
       encryption = await chooseEncryption(run, plan, { canWait: true })
-      unread = plan.volumes.filter(({ host }) => isStopped(run, host))
+      unread = plan.volumes.filter(({ host }) => isStopped(run.hosts, host))
       await confirm(run, plan)
       remindOfUnfinished(run, 'restore')
       await restoreState(run, plan, options)
@@ -84,7 +86,7 @@ export function restore(options: RestoreOptions): RestoreSteps {
         encryption ??= await chooseEncryption(run, plan)
         await confirmAfterStart(run, plan, unread)
       }
-      const member = await chooseMember(run)
+      const member = await chooseMember(run.reach())
       const controlPlanes = run.hosts.inGroup(controlPlaneGroup)
       initHost = controlPlanes.includes(member) ? member : (controlPlanes[0] as string)
       await stage(run, plan, member)
@@ -129,7 +131,7 @@ async function checkSkippedVolumes(run: Run, { backup, volumes }: RestorePlan): 
   )
 }
 
-const isStopped = (run: Run, host: string): boolean => run.hosts.found.get(host)?.is === 'stopped'
+const isStopped = (hosts: Hosts, host: string): boolean => hosts.found.get(host)?.is === 'stopped'
 
 async function confirm(run: Run, plan: RestorePlan): Promise<void> {
   const { file, time, kubernetesVersion } = plan.backup
@@ -145,7 +147,7 @@ async function confirm(run: Run, plan: RestorePlan): Promise<void> {
   for (const warning of warnings) run.ending.remind(warning)
   const reason = `The lab returns to ${plan.time.toISOString()}: all pods are restarted, and what was deleted since then comes back.`
   const keep = plan.volumes.length > 0 ? '\nTo keep the files of the volumes as they are now, give --no-volumes.' : ''
-  if (run.lab.selected.some(host => isStopped(run, host)) && !isBlocked(run, 'up')) {
+  if (run.lab.selected.some(host => isStopped(run.hosts, host)) && !isBlocked(run, 'up')) {
     const advice = `Stopped hosts cannot be compared with the backup. To see all that would be lost, start them first: ${commandFor(run.lab, 'up')}`
     if (run.options.check) run.ending.remind(advice)
     warnings.push(advice)
@@ -187,10 +189,10 @@ function restoreState(run: Run, { backup }: RestorePlan, { snapshot, volumes = t
 }
 
 /** Prefers a member that still has etcd data. It is replaced last, so the lab never appears to have no cluster. */
-async function chooseMember(run: Run): Promise<string> {
-  const hosts = etcdHostsOf(run.reach())
+async function chooseMember(reach: Reach): Promise<string> {
+  const hosts = etcdHostsOf(reach)
   for (const host of hosts) {
-    const answer = await run.reach().readOn(host, sh`[ ! -e ${nodePaths().etcdMember} ] || echo data`)
+    const answer = await reach.readOn(host, sh`[ ! -e ${nodePaths().etcdMember} ] || echo data`)
     if (answer.is === 'present' && answer.state === 'data') return host
   }
   return hosts[0] as string
