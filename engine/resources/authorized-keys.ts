@@ -27,6 +27,8 @@ export type AuthorizedKeysState = {
   readonly path: string
   /** Null if root has fewer rights there than the user, as on NFS. */
   readonly file: PathState | null
+  /** The keys in authorized_keys2, which sshd reads too by default. Absent if there are none. */
+  readonly second?: readonly { readonly line: number; readonly key: string }[]
 }
 
 /** Lines by the fingerprints of their keys. */
@@ -42,7 +44,7 @@ export function authorizedKeys({ user, keys, exclusive }: AuthorizedKeysOptions)
   return keyFile(user, desired, found => new Map([...(exclusive ? [] : found), ...desired]))
 }
 
-/** Removes SSH keys of a user, whatever their options and comments. */
+/** Removes SSH keys of a user, whatever their options and comments. One in `authorized_keys2` gets a warning. */
 export function authorizedKeysAbsent(options: Omit<AuthorizedKeysOptions, 'exclusive'>): Resource<AuthorizedKeysState> {
   const revoked = parseKeys(options.keys)
   return keyFile(options.user, revoked, found => new Map([...found].filter(([key]) => !revoked.has(key))))
@@ -80,8 +82,16 @@ function keyFile(user: string, declared: Keys, update: (found: Keys) => Keys): R
         current.is === 'present' ? obstaclesAt(current.state.path, current.state.file) : current.lacks,
         will,
       ),
-    warnings: (current, changes) =>
-      current.is === 'present' && changes.length > 0 ? rewriteWarnings(user, current.state) : [],
+    warnings: (current, changes) => {
+      if (current.is === 'absent') return []
+      const unwanted = (current.state.second ?? []).filter(({ key }) => !update(new Map([[key, '']])).has(key))
+      return [
+        ...(changes.length > 0 ? rewriteWarnings(user, current.state) : []),
+        ...unwanted.map(
+          ({ line, key }) => `~${user}/.ssh/authorized_keys2:${line} may still let ${key} log in. Remove that line.`,
+        ),
+      ]
+    },
     apply: async (on, current) => {
       const { before, text } = edit(current)
       const stdin = Buffer.from(`${sha256(Buffer.from(before, 'latin1'))}\n${text}`, 'latin1')
@@ -122,19 +132,30 @@ mv -fT "$new" "$file"`
 const keysProbe = (user: string): HostProbe<AuthorizedKeysState> => ({
   of: 'host',
   keys: [],
-  script: () => sh`getent passwd ${user} >/dev/null || exit 0
+  script: () => sh`entry=$(getent passwd ${user}) || exit 0
+home=\${entry%:*}; home=\${home##*:}
+[ ! -f "$home/.ssh/authorized_keys2" ] || printf '%% %s\n' "$( ${raw(asUser(user, 'base64 -w 0 "$HOME/.ssh/authorized_keys2"'))} )"
 found=$( ${raw(asUser(user, readScript))} ) || exit
 case $found in (''|!*) printf %s "$found"; exit 0 ;; esac
 printf '%s\n' "$found"; export real="\${found#* }"
 [ -r "$real" ] && { [ -w "$real" ] || ${raw(asUser(user, '[ ! -w "$real" ]'))}; } || exit 0${raw(batchScript('"$real"'))}`,
-  parse: output => {
+  parse: whole => {
+    const [, encoded = '', output = ''] = /^(?:% (\S*)\n?)?(.*)$/s.exec(whole) ?? []
+    const second = decode(encoded)
+      .split('\n')
+      .flatMap((text, at) => {
+        const key = fingerprintOf(text)
+        return key === undefined ? [] : [{ line: at + 1, key }]
+      })
     if (output.startsWith('! ')) return { ...absent, lacks: [{ kind: 'directory', id: output.slice(2) }] }
     const [, content, path = '', rest = ''] = /^(\S+) (.*)\n?([\s\S]*)/.exec(output) ?? []
-    if (!content) return absent
+    if (!content) return second.length > 0 ? present({ text: '', path, file: null, second }) : absent
     const file = rest === '' ? null : readPath(rest, path)
-    return present({ text: Buffer.from(content, 'base64').toString('latin1'), path, file })
+    return present({ text: decode(content), path, file, ...(second.length > 0 && { second }) })
   },
 })
+
+const decode = (base64: string): string => Buffer.from(base64, 'base64').toString('latin1')
 
 /** `String.trim` would strip the byte A0 as a space, but it may be the last byte of a UTF-8 character. */
 const trim = (line: string): string => line.replace(/^[ \t]+|[ \t\r]+$/g, '')
