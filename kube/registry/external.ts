@@ -7,6 +7,7 @@ import type { ApiTarget } from '../../engine/resource/probe.ts'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { RegistryClient } from './client.ts'
+import type { RegistryLogin } from './docker-login.ts'
 import { registryUrl } from './inspect.ts'
 import { type RegistryReader, type RegistryWriter, retryingWriter } from './target.ts'
 
@@ -50,20 +51,37 @@ export function checkAccount({ registry, account, user = '' }: ExternalRegistry)
     throw accessError(registry, placeOf('user'), 'a user name cannot contain colons or control characters')
 }
 
+export interface Credentials {
+  readonly login: RegistryLogin
+  /** PEM; undefined for a public CA. */
+  readonly ca: string | undefined
+}
+
+export const readRegistryCa = ({ registry, caFile }: ExternalRegistry): string | undefined =>
+  caFile === '' ? undefined : readFileSync(pathOf(registry, 'caFile', caFile), 'utf8')
+
 /** Reads the account's login and the registry's CA. Throws `registry-access`. */
-export const readRegistryCredentials = ({ registry, account, user, passwordFile, caFile }: ExternalRegistry) => ({
-  login: { user: user || account, password: readPassword(registry, passwordFile) },
-  ca: caFile === '' ? undefined : readFileSync(pathOf(registry, 'caFile', caFile), 'utf8'),
-})
+export function readRegistryCredentials(settings: ExternalRegistry): Credentials {
+  const { registry, account, user, passwordFile } = settings
+  return {
+    login: { user: user || account, password: readPassword(registry, passwordFile) },
+    ca: readRegistryCa(settings),
+  }
+}
+
+export const externalRegistry = (settings: ExternalRegistry): ApiTarget<RegistryReader, RegistryWriter> =>
+  registryTarget(settings.registry, () => readRegistryCredentials(settings))
 
 /** Uses the account's password for reading, too, because the repository may be private. */
-export function externalRegistry(settings: ExternalRegistry): ApiTarget<RegistryReader, RegistryWriter> {
-  const { registry } = settings
+export function registryTarget(
+  registry: string,
+  readCredentials: () => Credentials,
+): ApiTarget<RegistryReader, RegistryWriter> {
   return {
     name: registry,
     async open(lab) {
       const { hostname: name, port } = new URL(registryUrl(registry))
-      const { login, ca } = readRegistryCredentials(settings)
+      const { login, ca } = readCredentials()
       const server = {
         address: name,
         name,

@@ -1,5 +1,6 @@
 /** What apps have beyond other systems. A system cannot find it with `systemsOf`, which would call its own `use`. */
 import type { RoleView } from '../../engine/play/roles/role.ts'
+import type { PublicName } from '../images/published.ts'
 import type { Replacements } from '../manifest/replacements.ts'
 import { type AnySystem, systemsFact } from './system.ts'
 
@@ -8,6 +9,8 @@ export type AppSystem = AnySystem & {
   readonly replacements?: Replacements
   /** The keys of its entry's `replace`, which need no advice. */
   readonly knownTexts?: readonly string[]
+  /** The keys of the builds to publish, each with a name. */
+  readonly publications?: readonly (readonly [key: string, name: PublicName])[]
   /** The folders of the export that its volumes name. */
   readonly nfsFolders?: readonly string[]
 }

@@ -30,6 +30,7 @@ import { adaptGateways, needsLabGateway } from './gateways.ts'
 import { adaptToPlatform, bindVolumes } from './platform.ts'
 import { checkPrebuild, findOutdatedPrograms, listPrebuildFiles, type Prebuild, readPrebuild } from './prebuild.ts'
 import { type Deployment, type Findings, findDeployments, listProjectFiles } from './project.ts'
+import { listPublications } from './publish.ts'
 import { planReplacements, withPlainTexts } from './replace.ts'
 import { addSecretsAndConfigMaps, listSuppliedFiles, omitObjects } from './supplied.ts'
 
@@ -81,6 +82,7 @@ export async function readApps(
   return parsedApps.map(({ name, entry, documents: written, replacements, folders, builds, prebuild, findings }) => {
     const documents = needsGatewayApi ? adaptGateways(written, objects, findings) : written
     const { namespace, ingress, requires = [] } = entry
+    const publications = listPublications(entry, documents, Object.keys(builds), findings)
     const use = {
       documents,
       builds: findings.mistakes.length > 0 ? {} : builds,
@@ -94,6 +96,7 @@ export async function readApps(
       requires: [...new Set([...adaptToPlatform(objectsOf(documents), { ...lab, ingress }, findings), ...requires])],
       use: () => use,
       replacements,
+      publications,
       knownTexts: Object.keys(entry.replace ?? {}),
       nfsFolders: folders,
       nodePorts: objectsOf(documents).flatMap(object => (object.kind === 'Service' ? nodePortsOf(object) : [])),

@@ -12,6 +12,7 @@ import { resumeForward } from '../daemons/background-forward.ts'
 import type { OwnRoles } from '../inventory/own-roles.ts'
 import { credentials } from '../steps/access/credentials.ts'
 import { updateKubeconfig } from '../steps/access/kubeconfig.ts'
+import { needPublishLogins, publishImages } from '../steps/apps/publish.ts'
 import { warnOfUnserved } from '../steps/apps/unserved.ts'
 import {
   encryptSecrets,
@@ -63,14 +64,14 @@ export interface Phases {
   surveyLab(): readonly Step[]
   /** Performs these plays in order, with further control planes, external etcd and upgrades between them. */
   buildCluster(plays: ClusterPlays): Step
-  /** Updates the kubeconfig and loaded images, removes old builds and retired hosts, and creates credentials. */
+  /** Publishes images, updates the kubeconfig and loaded images, removes old builds and retired hosts, and creates credentials. */
   retireHosts(): readonly Step[]
   /** Applies the inventory's own roles, checks the control plane, and waits until the lab serves requests. */
   finish(): readonly Step[]
 }
 
 export const upPhases = (ownRoles: OwnRoles): Phases => ({
-  preflight: () => [storeProtection(), needNoRestore(), ...prepareSources()],
+  preflight: () => [storeProtection(), needNoRestore(), needPublishLogins(), ...prepareSources()],
   createHosts: () => [hosts(), needLaterVersion()],
   surveyLab: () => [
     supply(),
@@ -87,6 +88,7 @@ export const upPhases = (ownRoles: OwnRoles): Phases => ({
     ),
   retireHosts: () => [
     updateKubeconfig(),
+    publishImages(),
     distributeLoadedImages(),
     // Nodes that leave keep the export until now: their pods have used it while they were drained.
     retire(play('Restrict the NFS export to the remaining nodes', { on: 'storage', roles: [nfsServerNarrowed] })),

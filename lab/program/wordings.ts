@@ -93,6 +93,7 @@ export const wordings: Wordings = {
   'pods-deleted': each('delete', any, 'pod'),
   'pods-ready': always('wait for', '%s', any),
   'secrets-encryption': always('update', 'the encryption of Secrets'),
+  'published-image': always('push', 'image %s'),
   'standalone-kubelet': always('configure', 'the kubelet'),
   'static-pods': always('update', 'the static pods'),
   'storage-address': always('update', '%s'),

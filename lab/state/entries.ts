@@ -90,6 +90,7 @@ const table = {
   'checkpoints/.draft-*': { revert: 'keeps' },
   'checkpoints/*/*': { revert: 'keeps', down: folder => listCheckpoints(folder).map(describeCheckpoint) },
   'backups.json*': { revert: 'keeps' },
+  'published-images.json': { revert: 'keeps' },
 
   // Processes on this machine.
   uplink: { revert: 'keeps' },

@@ -12,7 +12,7 @@ export const upSteps = buildLab => (words, options) => {
   const update = options.extra.update ? [requestUpdate(options)] : []
   return options.values.app === undefined
     ? [remindOfDrill(), ...update, ...labSteps(buildLab, words), remindOfDefects(), whatNow(options), appAddresses()]
-    : [...updateApp(words).flat(), whatNow(options), appAddresses()]
+    : [...updateApp(words, !options.extra.watch).flat(), whatNow(options), appAddresses()]
 }
 
 /**
@@ -36,8 +36,11 @@ const configureHosts = ({ hosts, ownRoles, internal }) => [
   internal.retire(),
 ]
 
-/** @type {Plays} */
-const updateApp = ({ play, parallel, roles, registry, cluster, internal }) => [
+/**
+ * @param {Words} words
+ * @param {boolean} publishes False under `--watch`, where each saved file would become public.
+ */
+const updateApp = ({ play, parallel, roles, registry, cluster, internal }, publishes) => [
   internal.needNoRestore(),
   internal.needRunningHosts(),
   internal.imageBuilder(),
@@ -45,6 +48,7 @@ const updateApp = ({ play, parallel, roles, registry, cluster, internal }) => [
   parallel(internal.needPlatform(), internal.buildAhead()),
   internal.prepareRegistry(),
   play('Push images', { on: registry, roles: [roles.images] }),
+  publishes ? internal.publishImages() : [],
   internal.removeOldBuilds(),
   internal.credentials(),
   internal.prepareAppVolumes(),

@@ -29,7 +29,7 @@ export type BuildInLab = (
   image: ImageContext,
   registry: ExternalRegistry,
   target: string,
-  pushAs?: BuildRef,
+  pushAs?: BuildRef | Destination,
 ) => Promise<boolean>
 
 /** Falls back to building on this machine if no host can build, for example because Docker Hub is unreachable. */
@@ -37,7 +37,7 @@ export const buildInLab =
   (run: Run): BuildInLab =>
   async (image, registry, target, pushAs = image) => {
     try {
-      await build(run, image, await destinationOf(run, pushAs, registry), target)
+      await build(run, image, 'reference' in pushAs ? pushAs : await destinationOf(run, pushAs, registry), target)
       return true
     } catch (error) {
       if (!hasCode(error, 'builder-unfit', 'registry-unreachable')) throw error

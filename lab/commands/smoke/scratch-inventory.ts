@@ -22,7 +22,7 @@ export async function writeScratchInventory(nameOrPath: string): Promise<Scratch
   const document = parseDocument(original.text, { merge: true })
   // Throws, with line and column. All other mistakes are left to the plan.
   if (document.errors.length > 0 || !isMap(document.contents)) original.parse({ roleVars: {} })
-  const { provider, vagrant, protect } = document.toJS()
+  const { provider, vagrant, protect, apps } = document.toJS()
   if (provider === 'static' || vagrant?.folder !== undefined)
     throw usageError({
       code: 'hosts-stay',
@@ -33,6 +33,9 @@ export async function writeScratchInventory(nameOrPath: string): Promise<Scratch
   const lab = `smoke-${randomBytes(3).toString('hex')}`
   document.set('lab', lab)
   if (protect) document.set('protect', false)
+  // The copy would push under the names of the original. An entry may be an alias, which cannot be edited.
+  for (const [name, entry] of Object.entries<{ publish?: unknown } | null>(Object(apps)))
+    if (entry?.publish) document.setIn(['apps', name], { ...entry, publish: false })
   if (provider === 'vagrant') dropAddresses(document)
   const folder = dirname(resolve(original.file))
   const file = join(folder === builtinFolder ? `${labsFolder()}-smoke` : folder, `.${lab}.yaml`)

@@ -98,6 +98,12 @@ test('the copy is beside its original, can be removed, and takes neither its nam
   expect(parse(readFileSync(file, 'utf8'))).toEqual(copy)
 })
 
+test('the copy publishes no image', async () => {
+  const folder = writeFolder({ 'my.yaml': 'apps: { a: &app { folder: a, publish: true }, b: *app, c: ./c }' })
+  const { apps } = parse(readFileSync((await writeScratchInventory(join(folder, 'my.yaml'))).file, 'utf8'))
+  expect(apps).toEqual({ a: { folder: 'a', publish: false }, b: { folder: 'a', publish: false }, c: './c' })
+})
+
 test.each([
   ['provider: static', 'hosts-stay'],
   ['{ provider: vagrant, vagrant: { folder: . } }', 'hosts-stay'],
