@@ -285,7 +285,9 @@ describe('node labels', () => {
   })
 
   test('that need another worker get a warning', async () => {
-    expect((await init(files, 'single')).warnings).toContain('no worker is left for Deployment store')
+    const { text, warnings } = await init(files, 'single')
+    expect(warnings).toContain('no worker is left for Deployment store')
+    expect(findGuesses(text, warnings).doubts).toEqual(['its node label role: broker was not set'])
   })
 
   test.each([{ 'kubernetes.io/hostname': 'old' }, { 'kubernetes.io/os': 'linux' }, { role: '<ROLE>' }])(
@@ -312,8 +314,10 @@ describe("a script's build command", () => {
   }
 
   test('is a comment, which is an entry once uncommented', async () => {
-    const { file, text, entry } = await init(files)
+    const { file, text, entry, plan, warnings } = await init(files)
     expect(entry).not.toHaveProperty('prebuild')
+    expect(warnings).toContain('Uncomment `prebuild`')
+    expect(text).not.toContain('guess')
     expect(text).toMatch(/# The images copy what is built at \S*.*run\.sh:2\. /)
     writeFileSync(file, text.replace(/# (prebuild:| {2})/g, '$1'))
     expect(parse(readFileSync(file, 'utf8')).apps.shop.prebuild).toEqual([
@@ -324,10 +328,70 @@ describe("a script's build command", () => {
         creates: './images/tally/count',
       },
     ])
+    expect(await plan()).toContain('go build -o ../images/tally/count')
   })
 
   test('is not offered if the Dockerfile compiles', async () => {
     const Dockerfile = 'FROM golang\nCOPY . .\nRUN go build -o count .'
     expect((await init({ ...files, 'images/tally/Dockerfile': Dockerfile })).text).not.toContain('prebuild')
+  })
+})
+
+describe('the addresses of an earlier cluster', () => {
+  const exposed = (name: string, port: number) =>
+    objectOf('v1', 'Service', name, {
+      spec: { type: 'NodePort', selector: { app: name }, ports: [{ port, nodePort: port }] },
+    })
+  const volumes = [{ name: 'data', nfs: { server: '172.31.0.5', path: '/mnt/files' } }]
+  const files = {
+    'k8s/broker.yaml': textOf([deployment('broker', { container: { image: 'nginx' } }), exposed('broker', 32002)]),
+    'k8s/store.yaml': textOf([
+      deployment('store', { container: { image: 'store' }, pod: { volumes } }),
+      exposed('store', 32001),
+    ]),
+    'store/Dockerfile': 'FROM scratch\nCMD /store 172.31.0.6 32002 $(curl -s https://api.ipify.org) 32001',
+  }
+
+  test('are replaced, so that the plan has no advice on them', async () => {
+    const { entry, text, plan } = await init(files)
+    expect(entry.replace).toEqual({
+      '172.31.0.5': 'storage',
+      '172.31.0.6': 'service/broker',
+      '$(curl -s https://api.ipify.org)': 'public',
+    })
+    expect(text).not.toContain('guess')
+    expect(await plan()).not.toContain('replace: {')
+  })
+
+  test('are marked where nothing shows what they stood for', async () => {
+    const container = { image: 'nginx', args: ['--peer', '192.168.1.9'] }
+    const { text, warnings } = await init({ 'a.yaml': textOf([deployment('web', { container })]) }, 'ha')
+    expect(findGuesses(text, warnings)).toEqual({ choices: [], doubts: ['host/cp1 for 192.168.1.9 is a guess'] })
+  })
+
+  test('do not count in a variant that does not run', async () => {
+    const old = deployment('simple', {
+      labels: { app: 'store' },
+      container: { image: 'store', args: ['10.0.0.9', '80'] },
+    })
+    const shared = textOf([server('shared', 'nfs')]) + nfsFiles
+    expect((await init({ 'a.yaml': shared, 'b.yaml': textOf([old, service('store')]) })).entry).not.toHaveProperty(
+      'replace',
+    )
+  })
+
+  test("a Service for another variant's label gets a repair, as a comment", async () => {
+    const { text, warnings, entry, file, plan } = await init({
+      'store.yaml': textOf([server('simple', 'pod')]),
+      'store-nfs.yaml': textOf([server('shared', 'nfs', { app: 'second' })]) + nfsFiles,
+      'service.yaml': textOf([service('store')]),
+    })
+    expect(entry).not.toHaveProperty('replace')
+    expect(warnings).toContain(
+      'the Service store selects the pods of another variant, but not those of ./store-nfs.yaml',
+    )
+    expect(await plan()).toContain('matches no pod')
+    writeFileSync(file, text.replace(/# (replace:| {2}second: text\/store)/g, '$1'))
+    expect(await plan()).not.toContain('matches no pod')
   })
 })

@@ -4,6 +4,7 @@ import { type Document, isMap, isScalar, stringify } from 'yaml'
 import type { InventoryHost } from '../engine/inventory/lab.ts'
 import { parseInventory } from '../engine/inventory/parse.ts'
 import { formatGiB } from '../engine/state/layout.ts'
+import { controlPlaneGroup } from '../kube/api/cluster.ts'
 import type { AnyObject } from '../kube/api/objects.ts'
 import {
   type Demand,
@@ -17,6 +18,7 @@ import {
 import { parseQuantity } from '../kube/manifest/quantity.ts'
 import { podSpecOf, valuesAt } from '../kube/manifest/references.ts'
 import type { Draft } from '../lab/apps/init/entries.ts'
+import type { LabAddresses } from '../lab/apps/init/replacements.ts'
 import { projectInventory } from '../lab/inventory/default-inventory.ts'
 import {
   enlargeWorker,
@@ -28,6 +30,13 @@ import {
 import { labelWorkers } from './init-labels.ts'
 
 const parse = (inventory: Document) => parseInventory(projectInventory, inventory.toString(), { roleVars: {} })
+
+/** The hosts have no addresses yet, so only their names are the lab's own. */
+export function listAddresses(inventory: Document): LabAddresses {
+  const { hosts } = parse(inventory)
+  const controlPlane = hosts.find(({ groups }) => groups.includes(controlPlaneGroup))?.name ?? ''
+  return { hosts: hosts.map(({ name }) => name), controlPlane }
+}
 
 /** The workloads and image builds that the lab must run. */
 type Load = Pick<Draft, 'objects' | 'hasBuilds'>

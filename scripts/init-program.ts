@@ -17,7 +17,7 @@ import { describeLab, listHostFolders, listKeys, listLabs, type StoredLab } from
 import { chooseProvider, projectInventory } from '../lab/inventory/default-inventory.ts'
 import { isReservedName } from '../lab/inventory/lab-apps.ts'
 import { envCommand } from '../lab/inventory/selected-inventory.ts'
-import { findCompactLab, findOvercommitment, isCompact, makeCompact, sizeWorkers } from './init-hosts.ts'
+import { findCompactLab, findOvercommitment, isCompact, listAddresses, makeCompact, sizeWorkers } from './init-hosts.ts'
 import { labelWorkers, showLabels } from './init-labels.ts'
 import { runScript, scriptCommand } from './program.ts'
 
@@ -60,7 +60,7 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     const name = nameApp(basename(root), 17)
     const project = { root, name, nameApp, dockerfiles: findDockerfiles(root), progress: console.error }
     const draft = await draftEntries(project, dirname(resolve(out)), compose)
-    const { lines, objects, files = new Map<string, string>(), forwards = [] } = draft
+    const { objects, files = new Map<string, string>(), forwards = [] } = draft
     const earlier = listLabs().filter(stored => stored.inventory === resolve(out))
     // A lab that exists keeps its provider, whether or not Docker runs today.
     const existing = earlier.find(({ provider }) => provider === 'local' || provider === 'docker')?.provider
@@ -75,7 +75,7 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     const warnings = [...draft.warnings, ...labelling.warnings, ...findOvercommitment(inventory, objects)]
     const lab = kept?.name ?? reserveLabName(name, resolve(out), ['lab', ...shipped])
     inventory.set('lab', lab)
-    const apps = `${formatSection('apps', lines).join('\n')}\n`
+    const apps = `${formatSection('apps', draft.formatLines(listAddresses(inventory))).join('\n')}\n`
     writeAll(new Map([...files, [out, inventory.toString({ lineWidth: 0 }) + apps]]))
 
     const hasTerminalLab = Boolean(process.env.ANDAMIO_INVENTORY)

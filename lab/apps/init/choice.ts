@@ -9,6 +9,7 @@ import { isFolder } from '../../../kube/images/context.ts'
 import { indexBy } from '../../../kube/manifest/catalog.ts'
 import { findBases, manifestFilesIn, readManifestFile } from '../../../kube/manifest/read/files.ts'
 import { findSubcharts } from '../../../kube/manifest/read/helm.ts'
+import type { ParsedObject } from '../../../kube/manifest/read/parsed.ts'
 import { isDownloadFailure, type Progress } from '../../../kube/manifest/read/renderers.ts'
 import { containersIn, repositoryOf } from '../../../kube/systems/images.ts'
 import { readObjects } from '../app.ts'
@@ -24,6 +25,7 @@ export interface Candidate {
   readonly name: string
   /** For a chart. */
   readonly install: Install | undefined
+  readonly documents: readonly ParsedObject[]
   readonly objects: readonly AnyObject[]
   readonly mistakes: readonly Failure[]
   /** The names of the Dockerfiles that match the candidate's images. */
@@ -92,9 +94,11 @@ export async function refinePart(project: Project, candidate: Candidate, applied
   const isAmong = (list: readonly Variant[], object: AnyObject) =>
     list.some(({ workload }) => isDeepStrictEqual(workload, object))
   const chosen = variants?.groups.map(group => group.chosen) ?? []
+  const documents = reading.documents.filter(({ object }) => isAmong(chosen, object) || !isAmong(others, object))
   return {
     ...reading,
-    objects: reading.objects.filter(object => isAmong(chosen, object) || !isAmong(others, object)),
+    documents,
+    objects: documents.map(({ object }) => object),
     deployment,
     written,
     ...(variants && { variants }),
@@ -126,7 +130,7 @@ async function read(
     each => matches.get(each.image)?.find(file => scoreMatch(file, each) > 0 || hasJoinedName(each.image, file)) ?? [],
   )
   const builds = [...new Set(files.map(file => file.name))]
-  return { deployment, name, install, objects, mistakes: reading.mistakes, builds }
+  return { deployment, name, install, documents: reading.objects, objects, mistakes: reading.mistakes, builds }
 }
 
 /** The objects in the files of a kustomization and of its bases. */

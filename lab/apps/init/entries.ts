@@ -37,10 +37,11 @@ import { findCopiedBuilds, findScriptBuilds, type ScriptBuild } from '../script-
 import { type Candidate, chooseParts, findOverlappingFolders, type Part, type Project, refinePart } from './choice.ts'
 import { findDataSources } from './env-files.ts'
 import { warnOfOutsideSources } from './outside.ts'
+import { formatReplacements, type LabAddresses, warnOfStaleSelectors } from './replacements.ts'
 
 export interface Draft {
   /** The YAML below `apps:`. */
-  readonly lines: readonly string[]
+  formatLines(lab: LabAddresses): readonly string[]
   readonly objects: readonly AnyObject[]
   readonly hasBuilds: boolean
   readonly warnings: readonly string[]
@@ -85,7 +86,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
     )
   const charts = listCharts(parts)
   const leftOut = [...skipped.filter(path => !charts.has(path)), ...parts.flatMap(part => part.leftOut)]
-  warnings.push(...parts.flatMap(part => describeVariants(part, base)))
+  warnings.push(...parts.flatMap(part => [...describeVariants(part, base), ...warnOfStaleSelectors(part, base)]))
   for (const path of leftOut.filter(path => hasOnlyServiceOf(path, objects)))
     warnings.push(
       `${formatPath(path, base)} is left out, although it has the only Service for some of these pods. If it is part of the app, add it to manifests`,
@@ -114,11 +115,11 @@ export async function draftEntries(project: Project, base: string, fromCompose =
     ...leftOut.map(path => `# left out: ${formatPath(path, base)}`),
   ]
   const scriptBuilds = proposals.size > 0 ? findScriptBuilds(root) : []
-  const lines = parts.flatMap((part, index) => {
+  const entries = parts.map((part, index) => {
     const uses = part.objects.flatMap(imageUsesIn)
     const own = new Map([...proposals].filter(([image]) => uses.some(use => use.image === image)))
     const pulled = new Set(uses.flatMap(({ image }) => (own.has(image) ? [] : image.replace(/\s/g, ''))))
-    return formatSection(part.name, [
+    const fields = [
       // With `folder`, each part would also match the Dockerfiles of the other parts.
       ...(parts.length === 1 || part.mistakes.length > 0 ? [`folder: ${formatPath(root, base)}`] : []),
       ...formatManifests(part, base),
@@ -126,16 +127,21 @@ export async function draftEntries(project: Project, base: string, fromCompose =
       ...formatInstall(part, own.size > 0, base),
       ...formatDataSources(dataSources[index] ?? {}, base),
       ...(wantsNginx(part.objects) ? ['ingress: nginx'] : []),
-      ...formatImages(groupByKey(own, uses), base, warnings),
+      ...formatImages(groupByKey(own, uses), scriptBuilds, base, warnings),
       ...formatPrebuild(scriptBuilds, [...own.values()].flat(), base),
       ...(pulled.size > 0 ? [`# pulled: ${[...pulled].join(', ')}`] : []),
-    ])
+    ]
+    return (lab: LabAddresses) =>
+      formatSection(part.name, [...fields, ...formatReplacements(part, parts, proposals, lab)])
   })
   return {
     objects,
     hasBuilds: proposals.size > 0,
     warnings,
-    lines: [...lines, ...unused.map(({ path }) => `  # fits no image: ${formatPath(path, base)}`)],
+    formatLines: lab => [
+      ...entries.flatMap(format => format(lab)),
+      ...unused.map(({ path }) => `  # fits no image: ${formatPath(path, base)}`),
+    ],
   }
 }
 
@@ -230,12 +236,13 @@ const formatDataSources = (dataSources: ReturnType<typeof findDataSources>, base
 /** A build that cannot succeed yet stays in the entry: with a pulled image, the user's edits would never run. */
 function formatImages(
   images: ReadonlyMap<string, readonly Proposal[]>,
+  scriptBuilds: readonly ScriptBuild[],
   base: string,
   warnings: string[],
 ): readonly string[] {
   const lines = [...images].flatMap(([key, candidates]) => {
     const checked = candidates
-      .map(image => ({ image, obstacles: findBuildErrors(key, image) }))
+      .map(image => ({ image, obstacles: findBuildErrors(key, image, findCopiedBuilds(scriptBuilds, [image])) }))
       .sort((one, other) => one.obstacles.length - other.obstacles.length)
     const [first, second] = checked
     warnings.push(...(first?.obstacles ?? []))
@@ -248,9 +255,11 @@ function formatImages(
       const reason = isSameFile ? 'its declared builds differ in target or args' : 'several Dockerfiles fit it'
       warnings.push(`the build of ${key} is a guess, because ${reason}. If a line with "# or" is right, use that one`)
     }
+    // A script that puts a program into the context confirms it.
+    const isGuessed = first?.image.hasGuessedContext && findCopiedBuilds(scriptBuilds, [first.image]).length === 0
     return [
       ...checked.map(({ image }, index) => `${index === 0 ? '' : '# or '}${formatImage(key, image, base)}`),
-      ...(first?.image.hasGuessedContext ? [`# the context ${formatPath(first.image.context, base)} is a guess`] : []),
+      ...(isGuessed ? [`# the context ${formatPath(first.image.context, base)} is a guess`] : []),
     ]
   })
   return formatSection('images', lines)
@@ -273,9 +282,13 @@ function formatPrebuild(all: readonly ScriptBuild[], images: readonly ImageEntry
   ].map(line => `# ${line}`)
 }
 
-function findBuildErrors(key: string, image: ImageEntry): readonly string[] {
+function findBuildErrors(key: string, image: ImageEntry, offered: readonly ScriptBuild[] = []): readonly string[] {
+  function advise(source: string): string | undefined {
+    const script = offered.find(({ creates }) => creates.some(path => isInside(join(image.context, source), path)))
+    return script && `Uncomment \`prebuild\` in the inventory, or run the command of ${script.place} yourself.`
+  }
   try {
-    checkBuild(key, toBuild(key, image))
+    checkBuild(key, toBuild(key, image), advise)
     return []
   } catch (error) {
     return toParseFailure(error).mistakes.map(
@@ -322,5 +335,5 @@ async function draftFromCompose(
     ),
     ...(pull.length > 0 || images.length === 0 ? [`pull: [${pull.map(formatScalar).join(', ')}]`] : []),
   ])
-  return { lines, objects, hasBuilds: images.length > 0, warnings, files, forwards }
+  return { formatLines: () => lines, objects, hasBuilds: images.length > 0, warnings, files, forwards }
 }

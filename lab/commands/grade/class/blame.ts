@@ -1,5 +1,6 @@
 // Decides whether a submission caused a failure. If that is uncertain, the student loses no points.
 import type { Event, Failure } from '../../../../engine/report/events.ts'
+import { mappingAt } from '../../../../kube/manifest/lint/selectors.ts'
 import type { ReportedCause } from '../../status/status.ts'
 
 /**
@@ -89,9 +90,17 @@ export function findGuesses(draft: string, stderr: string): Guesses {
       ...find(apps, /^ {4}((?:release(?!: app$)|namespace): .*)/gm).map(
         field => `its ${field.replace(':', '')} was not used`,
       ),
+      // The hosts are the teacher's.
+      ...find(draft, /^ {2}\S+: \{.* labels: \{ (.*?) \}/gm).map(labels => `its node label ${labels} was not set`),
     ],
   }
 }
+
+/** A note for each item of `replace` in the entries that `init` has written. */
+export const describeReplacements = (apps: Readonly<Record<string, object>>): readonly string[] =>
+  Object.values(apps)
+    .flatMap(entry => Object.entries(mappingAt(entry, 'replace')))
+    .map(([text, target]) => `${text} was replaced by ${target}`)
 
 /** Finds a fault of the lab itself in the events of `status`, whose exit code also counts the submission's pods. */
 export function findLabFault(events: readonly Event[]): string | undefined {

@@ -11,7 +11,7 @@ import { stateFolder } from '../../../../engine/state/folders.ts'
 import { type Files, write, writeFiles } from '../../../../engine/testing/files.ts'
 import { needs } from '../../../../engine/testing/needs.ts'
 import { writeFolder } from '../../../../engine/testing/scratch.ts'
-import { pod } from '../../../apps/testing/project.ts'
+import { manifest, pod } from '../../../apps/testing/project.ts'
 import { listKeys, writeLabRecord } from '../../../identity/record.ts'
 import { loadRoster } from '../roster.ts'
 import { parseRubric } from '../rubric.ts'
@@ -187,6 +187,25 @@ test('a failure after a guess is not graded, and names the guess', async () => {
   expect(await grade(apart, { up: failing({ ...build, code: 'image-folder' }) })).toEqual([
     ['ana', '', expect.stringContaining('the context shop/docker/web is a guess')],
   ])
+})
+
+test('the note names each replacement, and only a guessed one excuses a failure', async () => {
+  const mounting = (server: string) =>
+    manifest('Pod', 'a', {
+      spec: { containers: [{ image: 'nginx' }], volumes: [{ name: 'a', nfs: { server, path: '/a' } }] },
+    })
+  const up = vi.fn<Answers[string]>(failing({ code: 'manifest-invalid', place: 'shop/a.yaml:1' }))
+  expect(
+    await grade({ 'ana/a.yaml': mounting('172.31.0.5'), 'ben/a.yaml': mounting('nas.example.org') }, { up }),
+  ).toEqual([
+    ['ana', '0', expect.stringMatching(/; 172.31.0.5 was replaced by storage$/)],
+    [
+      'ben',
+      '',
+      expect.stringMatching(/storage for nas.example.org is a guess; nas.example.org was replaced by storage$/),
+    ],
+  ])
+  expect(up.mock.calls[0]?.[1]).toMatchObject({ apps: { app: { replace: { '172.31.0.5': 'storage' } } } })
 })
 
 test('a check that fails costs no points if init has chosen among alternatives', async () => {

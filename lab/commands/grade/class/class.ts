@@ -174,7 +174,8 @@ async function gradeProject(project: Project, results: Results, setup: ClassSetu
   } finally {
     const graded = await createResult(rubric, { target: inventory.title, marks }, project.name)
     const seconds = { ...grader.seconds, all: Math.round(performance.now() - began) / 1000 }
-    const note = cleanText([...new Set([...listUngradedReasons(graded), ...grader.notes])].join('; '))
+    const reasons = [...new Set([...listUngradedReasons(graded), ...grader.notes])].join('; ')
+    const note = [reasons, ...grader.replacements].map(cleanText).filter(Boolean).join('; ')
     const result: Result = { ...graded, selfReported: false, submission: { hash, note, seconds } }
     appendFileSync(log, `\n${summarize(result)}\n\n`)
     // An earlier attempt on the same files may have graded more.

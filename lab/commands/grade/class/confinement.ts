@@ -206,6 +206,7 @@ export function confineApps(apps: unknown, base: string, root: string): Readonly
     configMaps: byName(z.union([path, data])),
     pull: z.array(z.string()),
     omit: z.array(z.string()),
+    replace: byName(z.string()),
     ingress: z.string(),
   })
   // Rubrics rely on the release `app` and the namespace `default`.

@@ -15,7 +15,15 @@ import { projectInventory } from '../../../inventory/default-inventory.ts'
 import { type Mark, NotGraded } from '../marks.ts'
 import type { Result } from '../result.ts'
 import type { Rubric } from '../rubric.ts'
-import { blameFailure, describeFailure, findGuesses, findLabFault, hasStartingPod, isLabFailure } from './blame.ts'
+import {
+  blameFailure,
+  describeFailure,
+  describeReplacements,
+  findGuesses,
+  findLabFault,
+  hasStartingPod,
+  isLabFailure,
+} from './blame.ts'
 import { type CommandOutcome, createEnvironments, type RunCommand } from './commands.ts'
 import { confineApps, confineSources } from './confinement.ts'
 import type { FileTree } from './files.ts'
@@ -63,6 +71,8 @@ export class Grader {
   readonly seconds: Record<string, number> = {}
   /** What the teacher should know about the marks. */
   readonly notes: string[] = []
+  /** Apart from `notes`, because only a guessed replacement can excuse a failure. */
+  readonly replacements: string[] = []
   /** Set if `up` failed for a reason that is independent of the submission. */
   labFailure: Failure | undefined
   readonly #setup: GraderOptions
@@ -112,6 +122,7 @@ export class Grader {
     const shorten = (text: string) => text.replaceAll('./files/', '')
     const { choices, doubts } = findGuesses(shorten(draft), shorten(init.stderr))
     this.notes.unshift(...choices, ...doubts)
+    this.replacements.push(...describeReplacements(found))
     inventory.write(apps)
 
     const up = await this.#runWithTimeout(['up', '--yes', ...this.#labFlags])
