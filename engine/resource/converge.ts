@@ -226,9 +226,14 @@ class ListRun {
       this.#report(resource, { ...verdict, ...folder }, (performance.now() - began) / 1000)
     }
     // A fallback may have undone the first steps of its attempt.
-    const lasting = reached.filter(resource => !this.#isSkipped(resource))
+    const lasting = reached.filter(resource => !this.#isSkipped(resource) && !this.#isVerified(resource))
     if (this.#ages.hasApplied) await verifyAll(lasting, this.#target)
     await surroundings?.advanceTo(undefined)
+  }
+
+  /** A folder takes long to read, so it is not read twice after the last change. */
+  #isVerified(resource: AnyResource): boolean {
+    return resource.folder !== undefined && !resource.around && !this.#ages.isStale(resource)
   }
 
   #report(resource: AnyResource, verdict: ConvergeResult, seconds: number): void {
