@@ -39,8 +39,21 @@ const needsStamp = (ref: Ref): boolean => ref.kind !== 'file' || ('diff' in ref 
 export const inputsOf = (refs: readonly Ref[]): readonly string[] =>
   refs.flatMap(ref => [...(ref.kind === 'file' ? [ref.id] : []), ...(needsStamp(ref) ? [stampPath(ref)] : [])])
 
+/** Hashing on a slow host and disk. */
+export const hashedBytesPerSecond = 10_000_000
+
+/** By path on a host, for the files of a `folder` that take seconds to hash. */
+const largeInputs = new Map<string, number>()
+
+export function recordInputSize(path: string, bytes: number): void {
+  if (bytes >= hashedBytesPerSecond) largeInputs.set(path, Math.max(bytes, largeInputs.get(path) ?? 0))
+}
+
 /** The time limit of a probe that hashes these inputs, which may be a whole folder. */
-export const secondsToHash = (inputs: readonly string[]): number => 10 + Math.floor(inputs.length / 20)
+export function secondsToHash(inputs: readonly string[]): number {
+  const bytes = inputs.reduce((sum, path) => sum + (largeInputs.get(path) ?? 0), 0)
+  return 10 + Math.floor(inputs.length / 20 + bytes / hashedBytesPerSecond)
+}
 
 /** Writes the stamps of one list. */
 export class Stamps {

@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url'
 import { bytesOf, type UploadSource } from '../connection/connection.ts'
 import { keepHeapSmall } from '../process/heap.mjs'
 import type { Resource } from '../resource/resource.ts'
+import { hashedBytesPerSecond, recordInputSize } from '../resource/stamp.ts'
 import { addRoleWarning } from './call-site.ts'
 import { type DirectoryOptions, directory, symlink } from './directory.ts'
 import { fileOf, hasObstacle } from './file.ts'
@@ -45,7 +46,7 @@ export interface FolderOptions extends PreserveOption, FollowOption {
 const placeholders = new Set(['.gitkeep', '.keep', '.gitignore', '.DS_Store'])
 
 /** The time limit of a probe that hashes a folder, even on a slow disk. */
-const secondsToRead = (bytes: number): number => 300 + Math.floor(bytes / 10_000_000)
+const secondsToRead = (bytes: number): number => 300 + Math.floor(bytes / hashedBytesPerSecond)
 
 /**
  * Copies a local folder with its content, as a list of resources: `...folder({ path, from })`. Other files in the
@@ -102,6 +103,7 @@ function copyFolder(options: FolderOptions, isExcluded: (remotePath: string) => 
   function addFile(localPath: string, path: string): void {
     const source = readLocalFile(localPath)
     bytes += source.size
+    recordInputSize(path, source.size)
     if (++filesRead === manyFiles) keepHeapSmall()
     const declared = { ...shared, path, ...(fileMode !== undefined && { mode: fileMode }) }
     copies.push(

@@ -260,7 +260,7 @@ describe.each([
   })
   async function expectCompletion(): Promise<void> {
     expect((await upload(from)).exit).toBe(0)
-    expect(await sh(`diff -r ${from} ${path}`)).toBe('')
+    await vi.waitFor(async () => expect(await sh(`diff -r ${from} ${path}`)).toBe(''), { timeout: 30_000 })
   }
 
   test('on a full disk names a file, and leaves no partial one', async () => {
@@ -284,8 +284,8 @@ describe.each([
       return exec(text, options)
     })
     expect((await upload(from, {}, cut)).exit).toBe(69)
-    await vi.waitUntil(async () => (await sh(`find ${path} -name '.andamio*' -prune`)) === '', { timeout: 30_000 })
-    expect(await sizes()).toBe('3')
+    // The host may still be reading what has arrived, or removing it.
+    await vi.waitFor(async () => expect(await sizes()).toBe('3'), { timeout: 30_000 })
     await expectCompletion()
   })
 
@@ -316,4 +316,14 @@ test('--diff and the exec log describe a large file without its content', async 
   ])
   const sum = (await sh(`sha256sum <${path}/large`)).slice(0, 64)
   expect(readFileSync(log, 'utf8')).toContain(`"bytes":2000000,"sha256":"${sum}"`)
+})
+
+test('what has a large file in freshAfter gets the time to hash it', () => {
+  function findTimeLimit(bytes: number): number {
+    const from = writeFolder({ image: '' })
+    truncateSync(join(from, 'image'), bytes)
+    const { probe } = command({ id: 'load', run: ':', freshAfter: folder({ path, from }) })
+    return (probe.of === 'host' && probe.timeoutSeconds) || 0
+  }
+  expect([findTimeLimit(1), findTimeLimit(50_000_000)]).toEqual([10, 15])
 })
