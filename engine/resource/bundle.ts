@@ -16,7 +16,7 @@ interface States {
 }
 
 /** A file, directory or link to write, and its resource. */
-export interface BundleEntry {
+interface BundleEntry {
   readonly resource: AnyResource
   readonly entry: UploadEntry
 }
