@@ -141,9 +141,10 @@ export function checkBuild(
   const missing = copies.flatMap(({ sources, line }) => missingSources(sources, folder).map(path => ({ path, line })))
   if (missing[0])
     throw invalid(
-      `The Dockerfile copies ${missing.map(({ path }) => path).join(', ')}, which its context ${showPath(folder)} lacks`,
+      `The Dockerfile copies ${[...new Set(missing.map(({ path }) => path))].join(', ')}, which its context ${showPath(folder)} lacks`,
       at(missing[0].line),
-      advise?.(missing[0].path) ?? `${adviseBuildTool(missing[0].path) ?? 'Create it'}, or ${alternativeAdvice}`,
+      advise?.(missing[0].path) ??
+        `${adviseBuildTool(missing[0].path) ?? 'Create it, or name the command that does under `prebuild:`'}, or ${alternativeAdvice}`,
     )
   return [
     // An untrusted Dockerfile could name any file on this machine as its original.

@@ -29,7 +29,7 @@ describe('programs', () => {
   test.each(['RUN ./start.sh', 'CMD ./start.sh'])('%s needs the execute bit, which 0777 has too', async line => {
     const Dockerfile = `FROM python:3.13-slim\nCOPY start.sh .\n${line}\n`
     const { folder, up } = writeLabProject({ Dockerfile, 'start.sh': '#!/bin/sh\n', 'web.yaml': textOf([web()]) })
-    expect(await up()).toMatchObject({ fatal: matching(/Dockerfile:3: .*`chmod \+x .*start.sh`/s) })
+    expect(await up()).toMatchObject({ fatal: matching(/Dockerfile:3: .*`chmod \+x .*start.sh'?`/s) })
     chmodSync(join(folder, 'start.sh'), 0o777)
     expect(await up()).toMatchObject(clean)
   })
@@ -168,9 +168,10 @@ test("a database at Docker Desktop's name will not work on local hosts, and each
 
 test('a plan ends with its warnings, and its last line counts them', async () => {
   const { output } = await plan({ Dockerfile: server, 'all.yaml': textOf([web(), service('old'), service('older')]) })
-  expect(output).toMatch(
-    /PLAY RECAP.* hosts +one.*WARNINGS \*+ ! .*default\/old.*Checked: up would build the lab "demo"; 2 warnings \(.*\)$/,
-  )
+  const [, warnings = ''] =
+    /PLAY RECAP.*--verbose lists every change.*WARNINGS \*+(.*default\/older.*)$/.exec(output) ?? []
+  // This machine may add warnings of its own.
+  expect(warnings).toMatch(new RegExp(`Checked: .*; ${warnings.split(' ! ').length - 1} warnings \\(.*\\)$`))
 })
 
 test('the advice for a pod without labels is to add them', async () => {

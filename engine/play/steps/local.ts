@@ -66,7 +66,7 @@ export const defaultTimeoutSeconds = 1800
 type Work = ($: Shell) => unknown
 
 /** What a local step does, and how to find out whether that is needed. */
-export interface LocalTask extends Omit<LocalOptions, 'creates'> {
+interface LocalTask extends Omit<LocalOptions, 'creates'> {
   readonly title: string
   /** The name of its resource. */
   readonly id: string

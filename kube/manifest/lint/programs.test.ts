@@ -52,7 +52,7 @@ test.each([
   const found = inspect(dockerfile, container)
   expect(found).toEqual([expect.stringMatching(expected)])
   expect(found[0]).toMatch(
-    /tally is not executable\. Run `chmod \+x .*tally`, or write `COPY --chmod=755` at .*Dockerfile:\d/,
+    /tally is not executable\. Run `chmod \+x .*tally'?`, or write `COPY --chmod=755` at .*Dockerfile:\d/,
   )
 })
 

@@ -2,6 +2,7 @@
 import { lstatSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path'
 import { errorIf } from '../../../engine/errors.ts'
+import { quote } from '../../../engine/shell/quote.ts'
 import { listContext } from '../../images/context-files.ts'
 import { type Instruction, isWithin, readAssignments, type Stage } from '../../images/dockerfile.ts'
 import type { Declared } from '../catalog.ts'
@@ -186,7 +187,7 @@ function describeCopied(subject: string, { is, source, line }: Copied, { build, 
   if (is === 'not executable')
     return {
       message: `${subject}, but ${showPath(source)} is not executable`,
-      next: `Run \`chmod +x ${showPath(source)}\`, or write \`COPY --chmod=755\` at ${placeOf(line)}.`,
+      next: `Run \`chmod +x ${quote(showPath(source))}\`, or write \`COPY --chmod=755\` at ${placeOf(line)}.`,
       // A command of `prebuild` may change the mode.
       severity: errorIf(!build.generated),
     }

@@ -102,7 +102,7 @@ test.each([
   ['echo "main.c:1: no such type" >&2; exit 2', /ended with status 2\. The lab is unchanged.*no such type/],
   ['false\ninstall main.c ../image/tally', /ended with status 1/],
   ['no-such-compiler main.c', /Install the missing program/],
-  ['cat', /`cat` did not create \S*.*image\/tally/],
+  ['cat', /did not create .*image\/tally/],
 ])('`%s` stops the run before any other step', async (run, message) => {
   const { exit, output, tag } = await writeProject().deploy([{ ...compile, run }])
   expect([exit, tag]).toEqual([70, undefined])

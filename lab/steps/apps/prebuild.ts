@@ -83,8 +83,7 @@ function toStep(
 
 async function execute(command: Prebuild, run: Run, timeoutSeconds: number): Promise<string> {
   const { run: script, cwd, creates, place } = command
-  const name = `\`${firstLine(script)}\``
-  run.emit({ type: 'wait', host: sharedTarget, what: name, limitSeconds: timeoutSeconds, seconds: 0 })
+  run.emit({ type: 'wait', host: sharedTarget, what: firstLine(script), limitSeconds: timeoutSeconds, seconds: 0 })
   const chunks: Buffer[] = []
   const result = await runProgram('bash', ['-e', '-o', 'pipefail', '-c', script], {
     cwd,
@@ -99,25 +98,25 @@ async function execute(command: Prebuild, run: Run, timeoutSeconds: number): Pro
     new AndamioError({ code: 'command-failed', message, place, cause, stderr: lastLines(output), next })
   if (result.code !== 0 || result.stopped)
     throw fail(
-      `${name} failed on this machine`,
-      `In ${showPath(cwd)}, ${describeEnd(result, timeoutSeconds)}. The lab is unchanged.`,
+      `The command that creates ${creates.map(showPath).join(', ')} failed on this machine`,
+      `${describeEnd(result, timeoutSeconds)}. The lab is unchanged.`,
       adviseOnEnd(result),
     )
   const missing = creates.filter(path => !existsSync(path))
   if (missing.length > 0)
     throw fail(
-      `${name} did not create ${missing.map(showPath).join(', ')}`,
-      `It succeeded in ${showPath(cwd)}. The lab is unchanged.`,
+      `The command did not create ${missing.map(showPath).join(', ')}`,
+      `It ran in the folder ${cwd}, and succeeded. The lab is unchanged.`,
       'Correct the command or `creates`. The command runs in `cwd`, but `creates` is relative to the inventory.',
     )
   return output
 }
 
 function describeEnd({ code, signal, stopped, startError }: ProgramResult, timeoutSeconds: number): string {
-  if (startError) return `bash could not be started: ${startError.message}`
-  if (stopped === 'timeout') return `it timed out after ${duration(timeoutSeconds)}`
-  if (stopped === 'too much output') return 'it was stopped, because its output does not end'
-  return signal ? `it was ended by ${signal}` : `it ended with status ${code}`
+  if (startError) return `It could not be started with bash: ${startError.message}`
+  if (stopped === 'timeout') return `It timed out after ${duration(timeoutSeconds)}`
+  if (stopped === 'too much output') return 'It was stopped, because its output does not end'
+  return signal ? `It was ended by ${signal}` : `It ended with status ${code}`
 }
 
 function adviseOnEnd({ code, stopped }: ProgramResult): string {
