@@ -80,6 +80,8 @@ export function describeExpiry({ hours, stopping }: CostForecast): string {
   return `${end} ${stopping.hosts.join(' and ')} only ${stopVerb}: ${kept}.`
 }
 
+export const describePrice = (cost: CostForecast): string => `${describeCost(cost)}, ${describeExpiry(cost)}`
+
 const formatMonthly = (hourly: number): string => `${Math.round(hourly * hoursOfMonth)} USD a month`
 
 const formatCost = (hourly: number, hours: number | undefined): string => {

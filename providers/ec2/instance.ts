@@ -17,6 +17,10 @@ export const ownInstancesOf = (
   host: string,
 ): readonly InstanceInfo[] => filterOwned(lab, seen).filter(one => one.host === host)
 
+/** A host's instance in the last listing. Sends no request. */
+export const lastSeenInstance = ({ account }: Ec2Lab, host: string): InstanceInfo | undefined =>
+  account.instances.last?.find(one => one.host === host && isAlive(one))
+
 /** Probes a host's only instance. Unknown if there are two, or if another lab has instances of this name. */
 export async function probeInstance<S>(
   lab: Ec2Lab,
