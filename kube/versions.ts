@@ -41,6 +41,13 @@ export const compatibility = {
   pause: { '1.36': '3.10.2', '1.35': '3.10.1' },
 } as const
 
+/**
+ * Ubuntu 26.04 stacks AppArmor profiles, and containerd's own profile allows signals between stacked processes only from
+ * 2.3.8 on (contrib/apparmor/template.go). `containerd` is a version of 2.3.
+ */
+export const hasAppArmorFault = (codename: string, containerd: string): boolean =>
+  codename === 'resolute' && /^2\.3\.[0-7]$/.test(containerd)
+
 /** `1.36.3` -> `1.36`. */
 export const minorOf = (version: string): string => version.split('.').slice(0, 2).join('.')
 
@@ -91,12 +98,15 @@ export const images = {
 /** Pinned apart from the mirror's, because the manifest depends on the tools in the official image. */
 export const upstreamFlannel = '0.28.5'
 
+export const flannelOf = (source: 'mirror' | 'upstream', mirrored: string = versions.flannel.version): string =>
+  source === 'mirror' ? mirrored : upstreamFlannel
+
 export const imagesOf = (
   source: 'mirror' | 'upstream',
   mirroredFlannel: string = versions.flannel.version,
 ): Readonly<Record<keyof typeof images, string>> => ({
   ...images,
-  flannel: `ghcr.io/flannel-io/flannel:v${source === 'mirror' ? mirroredFlannel : upstreamFlannel}`,
+  flannel: `ghcr.io/flannel-io/flannel:v${flannelOf(source, mirroredFlannel)}`,
 })
 
 /**
@@ -146,9 +156,11 @@ export function endOfLifeWarnings(now: Date, lab: LabProducts): readonly string[
     const next = later ? `To upgrade it, set vars: { kubernetes: { version: ${later} } } and run up.` : updateAdvice
     warnings.push(`Support for Kubernetes ${minor} ${describeEnd(versions.kubernetes)}. The lab keeps working. ${next}`)
   }
+  const versionOf = (name: keyof typeof versions): string =>
+    name === 'flannel' ? flannelOf(lab.source) : versions[name].version
   const others = otherProducts(lab)
     .filter(name => isNearEndOfLife(versions[name]))
-    .map(name => `for ${name} ${versions[name].version} ${describeEnd(versions[name])}`)
+    .map(name => `for ${name} ${versionOf(name)} ${describeEnd(versions[name])}`)
   if (others.length > 0) warnings.push(`Support ${others.join(', ')}. The lab keeps working. ${updateAdvice}`)
   return warnings
 }

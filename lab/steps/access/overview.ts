@@ -7,7 +7,7 @@ import { sizeToBytes } from '../../../engine/state/layout.ts'
 import { pickControlPlane } from '../../../kube/api/cluster.ts'
 import { softwareOf } from '../../../kube/lab-versions.ts'
 import { desiredVersion, pinnedVersion } from '../../../kube/source.ts'
-import { minorOf } from '../../../kube/versions.ts'
+import { flannelOf, minorOf } from '../../../kube/versions.ts'
 import { nfsServer } from '../../../roles/nfs-server/role.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
 import { hasCluster } from '../../inventory/own-roles.ts'
@@ -26,7 +26,11 @@ export function summarizeLab(run: Run): void {
     summarize(run, 'cluster', `yours to build, with kubeadm ${version} and ${runtime}`)
     return
   }
-  summarize(run, 'cluster', `Kubernetes ${version} with ${runtime} and Flannel ${versions.flannel}`)
+  summarize(
+    run,
+    'cluster',
+    `Kubernetes ${version} with ${runtime} and Flannel ${flannelOf(lab.source, versions.flannel)}`,
+  )
   const exports = view.lab.hostsOf('storage').map(host => `${host} exports ${view.lab.varsOf(host, nfsServer).path}`)
   if (exports.length > 0) summarize(run, 'storage', `${exports.join(', ')}; the nodes mount it with nfs-common`)
   const names = systemsIn(run).map(({ system }) => system.name)

@@ -13,6 +13,7 @@ import { fingerprints } from '../../../engine/resources/openpgp.ts'
 import { needs, suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { sourceOf } from '../../../kube/source.ts'
+import { imagesOf } from '../../../kube/versions.ts'
 import { eventsOf } from '../../testing/events-of.ts'
 import { runInProcess } from '../../testing/in-process.ts'
 import { supply } from './supply.ts'
@@ -92,6 +93,8 @@ it('the check names the patches that upstream offers for hosts that do not exist
   const after = (attribute: string) => changes.find(change => change.attribute === attribute)?.after
   expect(exit, stderr).toBe(2)
   expect(after('kubelet')).toBe('1.36.6')
+  const [, flannel] = /"Kubernetes .*? and Flannel ([\d.]+)"/.exec(stdout) ?? []
+  expect(`ghcr.io/flannel-io/flannel:v${flannel}`).toBe(imagesOf('upstream').flannel)
   expect(after('registry.k8s.io/kube-apiserver:v1.36.6')).toBe('pulled')
   expect(after('containerd.io')).toEqual({ late: 'newest 2.3 that is offered' })
 })
@@ -105,6 +108,8 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
     readonly checksAll?: boolean
     readonly isStopped?: boolean
     readonly isOffline?: boolean
+    /** The Ubuntu release of the hosts. */
+    readonly codename?: string
   }
   const packages = {
     kubeadm: '1.36.3',
@@ -124,7 +129,15 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
       stdio: 'pipe',
     })
 
-  async function plan({ validity = '1y', damage = ':', vars, checksAll = false, isStopped, isOffline }: Trial) {
+  async function plan({
+    validity = '1y',
+    damage = ':',
+    vars,
+    checksAll = false,
+    isStopped,
+    isOffline,
+    codename,
+  }: Trial) {
     const { server, key, variables } = await copyOfUpstream(validity)
     const asked = new Set<string>()
     server.on('request', ({ url }) => asked.add(url?.includes('Packages') ? 'lists' : 'keys'))
@@ -152,6 +165,11 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
       ...reach,
       readOn: async (host, script) => (isStopped ? unknown('stopped') : present(runOn(host, script))),
     })
+    if (codename) {
+      const facts = Promise.resolve({ arch: 'x86_64', os: { id: 'ubuntu', codename } })
+      vi.spyOn(run, 'session').mockResolvedValue({ facts } as never)
+      vi.spyOn(run.found, 'get').mockReturnValue({ is: 'running' } as never)
+    }
     await supply().perform(run)
     expect(sourceOf(run.view('cp')).value?.docker.key).toBe(isStopped ? undefined : key)
     return { asked: [...asked].join(' and ') || 'nothing', events }
@@ -166,6 +184,17 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
     ['keys and lists', { damage: 'sed -i s/2.3.6/1.7.0/ status' }],
     ['keys and lists', { vars: { dockerFingerprint: 'A'.repeat(40) } }],
   ])('asks upstream for %s with %j', async (asked, trial) => expect(await plan(trial)).toMatchObject({ asked }))
+
+  it.each([
+    ['resolute', '2.3.7', ['cp, worker']],
+    ['resolute', '2.3.8', ['cp']],
+    ['resolute', '2.3.10', ['cp']],
+    ['noble', '2.3.7', []],
+  ])('on Ubuntu %s, with containerd 2.3.6 and %s, warns of AppArmor for %j', async (codename, version, hosts) => {
+    const { events } = await plan({ codename, damage: `sed -i s/2.3.6/${version}/ status` })
+    const warnings = events.flatMap(event => (event.type === 'notice' && event.closing ? event.text : []))
+    expect(warnings.map(text => /\((.*)\): AppArmor/.exec(text)?.[1])).toEqual(hosts)
+  })
 
   it('keeps an expiring key without a network, and warns', async () => {
     const { events } = await plan({ validity: '1d', isOffline: true })

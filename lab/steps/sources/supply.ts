@@ -4,6 +4,7 @@ import { playResources } from '../../../engine/play/plays/play.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
+import { formatNameRanges } from '../../../engine/report/text.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../../engine/resource/resource.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
@@ -26,7 +27,7 @@ import {
   type Platform,
   packageListsFact,
 } from '../../../kube/upstream.ts'
-import { minorOf, versions } from '../../../kube/versions.ts'
+import { hasAppArmorFault, minorOf, versions } from '../../../kube/versions.ts'
 import { crictlProgram } from '../../../mirror/go-modules.ts'
 import { listHaproxyPackages } from '../../../mirror/haproxy.ts'
 import { partFolder } from '../../../mirror/lab-parts.ts'
@@ -80,9 +81,10 @@ async function provideUpstream(run: Run): Promise<void> {
   const origins = originsFrom(run.lab.vars.upstream)
   const controlPlanes = view.lab.hostsOf(controlPlaneGroup)
   const others = ['cluster', etcdGroup].flatMap(view.lab.hostsOf).filter(host => run.takesPart(host))
+  const nodeNames = [...new Set([...controlPlanes, ...others])]
   const [platforms, nodes] = await Promise.all([
     Promise.all(run.lab.hosts.map(async ({ name }) => [name, await platformOf(run, name)] as const)),
-    Promise.all([...new Set([...controlPlanes, ...others])].map(host => readInstalled(run.reach(), host))),
+    Promise.all(nodeNames.map(host => readInstalled(run.reach(), host))),
   ])
   // A plan says nothing about a host that is stopped or does not answer.
   const considered = nodes.filter(({ is }) => !check || is !== 'unknown')
@@ -97,11 +99,31 @@ async function provideUpstream(run: Run): Promise<void> {
   }
   run.setFact(packageListsFact, packageLists)
   const controlPlane = controlPlaneVersion(nodes.slice(0, controlPlanes.length), check)
-  for (const [host, platform] of platforms)
-    run.setFact(packagesFact(host), choosePackageVersions(packageLists, { platform, controlPlane }))
+  const faulty: string[] = []
+  for (const [host, platform] of platforms) {
+    const chosen = choosePackageVersions(packageLists, { platform, controlPlane })
+    run.setFact(packagesFact(host), chosen)
+    const node = nodes[nodeNames.indexOf(host)]
+    const containerd = node && (findKeptContainerd(node) ?? chosen.containerd)
+    if (platform && typeof containerd === 'string' && hasAppArmorFault(platform.os.codename, containerd))
+      faulty.push(host)
+  }
+  if (faulty.length > 0) run.ending.warn(describeAppArmorFault(faulty))
   if (packageLists.unread.length > 0)
     run.emit({ type: 'notice', level: 'warning', text: `${describeUnreadableLists(packageLists)}.` })
 }
+
+/** A node keeps any patch of the tested minor. */
+function findKeptContainerd(node: Answer<Installed>): string | undefined {
+  const found = node.is === 'present' ? node.state.packages['containerd.io'] : undefined
+  const version = found?.status === 'installed' ? upstreamVersion(found.version) : undefined
+  return version && minorOf(version) === minorOf(versions.containerd.version) ? version : undefined
+}
+
+const describeAppArmorFault = (hosts: readonly string[]): string =>
+  `Ubuntu 26.04 with containerd 2.3.7 or earlier (${formatNameRanges(hosts)}): AppArmor may deny signals inside containers, which ` +
+  'hangs programs such as PostgreSQL. Use Ubuntu 24.04, or upgrade the package containerd.io on these hosts to 2.3.8 ' +
+  'or a later 2.3, and reboot them.'
 
 /** Undefined if the host does not run or refuses the login: its own plays report that. */
 async function platformOf(run: Run, host: string): Promise<Platform | undefined> {
