@@ -1,10 +1,16 @@
+import { existsSync } from 'node:fs'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { labKey } from '../../../engine/inventory/lab.ts'
 import { conclude, reportBlocker } from '../../../engine/play/ending/closing.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { hasLabToRemove } from '../../../engine/play/steps/confirm.ts'
 import { diskLoss, hostsToRemove } from '../../../engine/play/steps/hosts.ts'
 import { counted, formatNameRanges, labelLab } from '../../../engine/report/text.ts'
+import { stateFolder } from '../../../engine/state/folders.ts'
 import { listCheckpoints } from '../../../engine/state/layout.ts'
+import { describeLab, findProviders, listLabs } from '../../identity/record.ts'
+import { isSameInventory, portableName } from '../../inventory/selected-inventory.ts'
 import { listLossesOfDown } from '../../state/losses.ts'
 import { removeExportMarkers } from '../../steps/storage/export-move.ts'
 import { findDiskLosses, findEtcdLosses } from '../../steps/storage/host-data.ts'
@@ -14,7 +20,7 @@ export const confirmDown = (): Step =>
   defineStep({
     title: 'Ask before anything is removed',
     async perform(run: Run): Promise<void> {
-      if (!(await hasLabToRemove(run))) return
+      if (!(await hasLabToRemove(run))) return warnOfCloudLabs(run)
       const { isPartial: limited, options, lab } = run
       const hosts = hostsToRemove(run)
       // `down --yes` must not wait for hosts that do not answer.
@@ -34,6 +40,22 @@ export const confirmDown = (): Step =>
       await run.disconnect()
     },
   })
+
+/** A user who reads that there is nothing to remove believes that nothing costs money any more. */
+function warnOfCloudLabs({ lab, emit }: Run): void {
+  // The provider writes its file just before it creates the first resource.
+  const others = listLabs().filter(({ key }) => key !== labKey(lab) && findProviders(stateFolder(key)).includes('ec2'))
+  for (const other of others.filter(({ provider }) => provider === 'ec2')) {
+    const { inventory = '' } = other
+    const next =
+      existsSync(inventory) && !isSameInventory(inventory, lab.file)
+        ? `To remove it: ${commandFor({ asked: { inventory: portableName(inventory) } }, 'down')}`
+        : `To see its hosts: ${commandFor({}, 'list')}`
+    const text = `The lab ${describeLab(other)} still exists, and may cost money. ${next}`
+    // With `noLab`, the plays that have nothing to remove stay hidden.
+    emit({ type: 'notice', level: 'warning', text, data: { noLab: true, otherLab: other.name } })
+  }
+}
 
 function describeRemoval({ lab, options, isPartial, stateFolder }: Run, hosts: readonly string[]): string {
   const verb = options.check ? 'would be' : isPartial && hosts.length > 1 ? 'are' : 'is'
