@@ -1,4 +1,5 @@
 import type { InternetGateway, RouteTable, Subnet, Vpc } from '@aws-sdk/client-ec2'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { backoff, notYet, type Polling, pollUntil } from '../../engine/process/poll.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { type CallName, type Ec2Api, findAccountId } from './api.ts'
@@ -78,6 +79,8 @@ interface AccountOptions {
   readonly signal?: AbortSignal | undefined
   /** The hosts are in a VPC created for the lab. */
   readonly ownNetwork?: boolean
+  /** For the advice of errors. */
+  readonly inventory?: LabHosts
   open(region: string): Ec2Api
 }
 

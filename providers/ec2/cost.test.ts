@@ -59,7 +59,11 @@ test('every type that the project names has its price, and the table its date', 
   expect(pricesDate).toMatch(/^20\d\d-(0[1-9]|1[0-2])$/)
 })
 
-test.each(['ec2', 'academy'])('the inventory %s says what its hosts cost', async inventory => {
+test.each([
+  ['ec2', 5],
+  ['academy', 5],
+  ['ec2-small', 2],
+])('the inventory %s says what its hosts cost', async (inventory, count) => {
   const text = await projectFile(`inventory/${inventory}.yaml`)
   const { ec2, hosts } = parse(text) as { ec2: { region: string }; hosts: Record<string, { type: string }> }
   const all = Object.entries(hosts).flatMap(([name, { type }]) =>
@@ -71,7 +75,7 @@ test.each(['ec2', 'academy'])('the inventory %s says what its hosts cost', async
       publicAddress: true,
     })),
   )
-  expect(all).toHaveLength(5)
+  expect(all).toHaveLength(count)
   const cost = forecastCost(ec2.region, all)
   expect(text).toContain(`about ${cost.desired.hourly.toFixed(2)} USD`)
   expect(describeCost(cost)).toMatch(
@@ -212,6 +216,7 @@ const seen = (host: string, more: Partial<InstanceInfo> = {}): InstanceInfo => (
   reason: undefined,
   address: undefined,
   publicAddress: undefined,
+  subnet: undefined,
   groups: [],
   launched: undefined,
   metadata: { tokens: 'required', hops: 1 },

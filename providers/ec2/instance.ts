@@ -74,8 +74,11 @@ type RemovalState = { readonly ids: readonly string[] }
 const terminateLimitSeconds = 900
 const isTerminated = (seen: InstanceInfo): boolean => seen.state === 'terminated'
 
-/** Terminates a host's instance and any other instance of the lab with its name. The disk is deleted with it. */
-export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, undefined> {
+/**
+ * Terminates a host's instance and any other instance of the lab with its name. The disk is deleted with it.
+ * `skipsShutdown` cuts its power, so that it does not wait for an NFS server that is terminated at the same time.
+ */
+export function noInstance(lab: Ec2Lab, host: string, skipsShutdown: boolean): Resource<RemovalState, undefined> {
   const { account, journal } = lab
   const what = describeInstance(host)
   return {
@@ -93,9 +96,10 @@ export function noInstance(lab: Ec2Lab, host: string): Resource<RemovalState, un
         : [{ attribute: 'instance', before: current.state.ids.join(', ') || 'asked for, not seen yet', after: null }],
     async apply() {
       const ids = await findIdsToTerminate(lab, host)
+      const request = { InstanceIds: [...ids], ...(skipsShutdown && { SkipOsShutdown: true }) }
       if (ids.length > 0)
         await account
-          .call('terminateInstances', api => api.terminateInstances({ InstanceIds: [...ids] }))
+          .call('terminateInstances', api => api.terminateInstances(request))
           .catch(error => {
             throw isServiceError(error, 'OperationNotPermitted')
               ? terminationProtected(lab, host, error.serviceMessage)

@@ -8,7 +8,7 @@ import { createBootstrapKey } from './host-key.ts'
 import { Journal } from './journal.ts'
 import { describeInstance, describePlacementError } from './launch.ts'
 import { ec2Provider } from './provider.ts'
-import { groupTag, idTag, imageTag, labTag, tagList } from './resource-info.ts'
+import { groupTag, hostTag, idTag, imageTag, labTag, tagList } from './resource-info.ts'
 import { type Clock, realClock } from './retry.ts'
 import { serviceError } from './service-error.ts'
 import { type Ec2ErrorCode, sdkError } from './testing/error-responses.ts'
@@ -86,6 +86,7 @@ function labWith(answers: Readonly<Record<string, (spec: Spec) => object>>, sett
     journal,
     time,
     marks,
+    provider,
     requestsOf,
     apply: (kind: string) => resource(kind).apply(undefined as never, { is: 'absent' }),
   }
@@ -107,6 +108,28 @@ test('if the instance of an earlier request has ended, a new one is requested wi
   await apply('ec2-instance')
   expect(requestsOf('runInstances')).toHaveLength(2)
   expect(tokens.size).toBe(2)
+})
+
+test.each([
+  ['cp', true],
+  ['retired', undefined],
+])('the removal of %s skips the shutdown, in which NFS clients would hang: %s', async (host, skips) => {
+  let Name = 'running'
+  const lab = labWith({
+    describeInstances: () => {
+      const Tags = tagList({ ...marks, [hostTag]: host })
+      return { Reservations: [{ Instances: [{ InstanceId: 'i-1', State: { Name }, Tags }] }] }
+    },
+    terminateInstances: () => {
+      Name = 'terminated'
+      return {}
+    },
+  })
+  const marks: Readonly<Record<string, string>> = lab.marks
+  await lab.provider.find()
+  const [removal] = lab.provider.destroy().hosts.get(host) ?? []
+  await removal?.apply(undefined as never, { is: 'absent' })
+  expect(lab.requestsOf('terminateInstances')).toEqual([{ InstanceIds: ['i-1'], SkipOsShutdown: skips }])
 })
 
 test('a call that does not know a new resource yet is repeated', async () => {

@@ -85,7 +85,16 @@ export function openLab({ lab, stateFolder, emit, signal }: ProviderContext, opt
     return result
   }
   const ownNetwork = settings.network !== undefined
-  const account = new Account({ lab: lab.name, region: settings.region, clock, emit, signal, ownNetwork, open })
+  const account = new Account({
+    lab: lab.name,
+    inventory: lab,
+    region: settings.region,
+    clock,
+    emit,
+    signal,
+    ownNetwork,
+    open,
+  })
   const network = { vpc: settings.vpc, subnet: settings.subnet, own: settings.network, zones: settings.zones ?? [] }
   const journal = new Journal(stateFolder, clock)
   const opened: Ec2Lab = {

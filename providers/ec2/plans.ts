@@ -63,8 +63,16 @@ export const planStop = (lab: Ec2Lab, spec: LabSpec): ProviderPlan['hosts'] =>
 export function planRemoval(lab: Ec2Lab, spec: LabSpec, stateFolder: string): ProviderPlan {
   const existing = filterOwned(lab, lab.account.groups.last ?? []).map(({ group }) => group)
   const groups = [...new Set([...spec.groups, ...existing])]
+  // A host that leaves a lab which goes on shuts down properly, and so completes its writes to NFS.
+  const goesWithLab = (host: string) =>
+    spec.selected.length === spec.hosts.length && spec.hosts.some(({ name }) => name === host)
   return {
-    hosts: new Map(listEveryHost(lab, spec).map(host => [host, [noInstance(lab, host), noHostKey(host, stateFolder)]])),
+    hosts: new Map(
+      listEveryHost(lab, spec).map(host => [
+        host,
+        [noInstance(lab, host, goesWithLab(host)), noHostKey(host, stateFolder)],
+      ]),
+    ),
     shared: [
       ...groups.map(group => noGroupRules(lab, group)),
       ...groups.map(group => noSecurityGroup(lab, group)),

@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events'
 import { AndamioError } from '../../engine/errors.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { type CallName, type Ec2Api, withSignal } from './api.ts'
 import { type Clock, EndpointDownError, hasResponse, mayHaveRun, withRetries } from './retry.ts'
 import { serviceError } from './service-error.ts'
@@ -17,6 +18,8 @@ interface RequestOptions {
   readonly region: string
   readonly clock: Clock
   readonly signal?: AbortSignal | undefined
+  /** For the advice of errors. */
+  readonly inventory?: LabHosts
   open(region: string): Ec2Api
   /** Reports each retry with its reason. */
   onRetry(what: string, limitSeconds: number, detail: string): void
@@ -46,7 +49,7 @@ export class Requests {
 
   /** Sends a call, with retries (see `withRetries`). Throws a `ServiceError` if EC2 refuses it. */
   async send<T>(name: CallName, send: (api: Ec2Api) => Promise<T>, call: CallOptions): Promise<T> {
-    const { clock, region, signal, onRetry, open } = this.#options
+    const { clock, region, signal, onRetry, open, inventory } = this.#options
     this.#api ??= open(region)
     const api = this.#api
     let hasLostResponse = false
@@ -66,7 +69,7 @@ export class Requests {
       if (error instanceof EndpointDownError && error !== this.#down?.error)
         this.#down = { error, until: clock.monotonic() + downMilliseconds }
       if (error instanceof AndamioError || signal?.aborted) throw error
-      throw serviceError(error, name, region, { hasLostResponse })
+      throw serviceError(error, name, region, { hasLostResponse, inventory })
     }
   }
 

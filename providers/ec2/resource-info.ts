@@ -27,6 +27,7 @@ export interface InstanceInfo extends OwnedResource {
   readonly token: string | undefined
   readonly address: string | undefined
   readonly publicAddress: string | undefined
+  readonly subnet: string | undefined
   /** Security groups, by id. */
   readonly groups: readonly string[]
   readonly metadata: { readonly tokens: string; readonly hops: number }
@@ -91,6 +92,7 @@ export function toInstanceInfo(instance: Instance): InstanceInfo {
     token: instance.ClientToken,
     address: instance.PrivateIpAddress,
     publicAddress: instance.PublicIpAddress,
+    subnet: instance.SubnetId,
     groups: (instance.SecurityGroups ?? []).map(({ GroupId = '' }) => GroupId),
     metadata: {
       tokens: instance.MetadataOptions?.HttpTokens ?? 'optional',

@@ -51,6 +51,7 @@ export function runningInstance(lab: Ec2Lab, spec: HostSpec): Resource<RunningSt
     async apply() {
       const { id } = await requireInstance(lab, spec)
       await ensureRunning(lab, spec, id)
+      await waitForPublicAddress(lab, spec, id)
       await correctSecuritySettings(lab, spec, id)
       await correctExpiry(lab, spec, id)
       await pinKeyFromConsole(lab, spec, id)
@@ -91,6 +92,32 @@ async function ensureRunning(lab: Ec2Lab, spec: HostSpec, id: string): Promise<v
       })
     const started = (seen: readonly InstanceInfo[]) => seen.find(one => one.id === id && one.state !== 'stopped')
     await account.poll(account.instances, started, wait)
+  }
+}
+
+const publicAddressLimitSeconds = 120
+
+/** EC2 may list a running instance before its public address. If none comes, SSH is tried at the private one. */
+async function waitForPublicAddress(lab: Ec2Lab, spec: HostSpec, id: string): Promise<void> {
+  const { account } = lab
+  const find = (seen: readonly InstanceInfo[]) => seen.find(one => one.id === id)
+  const instance = find(await account.instances.get())
+  if (!spec.publicAddress || instance?.publicAddress || !(await givesPublicAddresses(lab, instance?.subnet))) return
+  const wait = { who: spec.name, what: `the public address of ${id}`, limitSeconds: publicAddressLimitSeconds }
+  await account.poll(account.instances, seen => find(seen)?.publicAddress, wait)
+}
+
+/** A request that names a subnet asks for the address itself. In the default VPC, the subnet's setting decides. */
+async function givesPublicAddresses({ account, network, once }: Ec2Lab, subnet: string | undefined): Promise<boolean> {
+  if ((network.subnet ?? network.own) !== undefined || subnet === undefined) return true
+  try {
+    const read = () => account.call('describeSubnets', api => api.describeSubnets({ SubnetIds: [subnet] }))
+    const { Subnets = [] } = await once(subnet, read)
+    return Subnets[0]?.MapPublicIpOnLaunch !== false
+  } catch (error) {
+    // A narrower policy than the published one still gets its lab.
+    if (isServiceError(error, 'UnauthorizedOperation')) return true
+    throw error
   }
 }
 

@@ -1,6 +1,9 @@
 import { AndamioError } from '../../engine/errors.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import { actionOf, type CallName } from './api.ts'
+import { findOwnRegion, locateRegion } from './region.ts'
 import { hasResponse, offlineCodes } from './retry.ts'
 
 /** An EC2 error response, with a readable message. `service` is EC2's own error code. */
@@ -49,6 +52,7 @@ interface ErrorContext {
   readonly region: string
   readonly service: string
   readonly message: string
+  readonly inventory: LabHosts | undefined
 }
 
 const place = ({ region, action }: ErrorContext): string => `EC2 in ${region}, ${action}`
@@ -63,6 +67,45 @@ const adviseOnKeys = (): string =>
     ? ' AWS_ACCESS_KEY_ID overrides AWS_PROFILE: unset it to use the profile.'
     : ''
 
+const isAtAcademy = ({ inventory }: ErrorContext): boolean => inventory?.settings.academy === true
+
+/** Academy's credentials come only from its page, and every session has new ones. */
+function adviseOnCredentials(context: ErrorContext, elsewhere: string): string {
+  if (!isAtAcademy(context)) return elsewhere
+  const { AWS_ACCESS_KEY_ID: key, AWS_PROFILE: profile = 'default' } = process.env
+  const hiding = [
+    ...(key ? ['AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY AWS_SESSION_TOKEN'] : []),
+    ...(profile === 'default' || profile === '' ? [] : ['AWS_PROFILE']),
+  ]
+  const unset = hiding.length > 0 ? ` To use its profile default: unset ${hiding.join(' ')}` : ''
+  return `${renewAcademySession} Then run the same command again: it continues.${unset}`
+}
+
+/** An account from AWS's new sign-up has one region, enforced by a policy that its owner cannot edit. */
+function adviseOnRegion({ region, inventory }: ErrorContext): string {
+  const own = findOwnRegion()
+  const line = locateRegion(inventory?.file)
+  const edit =
+    own && own.region !== region
+      ? `${own.source} has the region ${own.region}: write \`region: ${own.region}\` in ${line}.`
+      : `For a new account that is eu-north-1, us-east-2 or ap-southeast-2, as the AWS console shows: set \`region\` in ${line}.`
+  return `The account may allow only one region. ${edit}\nIf the region is right, ask the administrator of the account's organization: no IAM policy can permit this.`
+}
+
+/** Every instance type of the free plan has two vCPUs, so only fewer hosts help. */
+function adviseOnQuota({ service, inventory }: ErrorContext): string {
+  const raise = 'request a higher quota (Service Quotas in the console)'
+  if (service !== 'VcpuLimitExceeded' || inventory === undefined || inventory.hosts.length <= 2)
+    return `Remove what is not needed in this region, ${raise}, or use fewer or smaller hosts. down removes what was created so far.`
+  return [
+    `Stop other instances in this region, or ${raise}, and run the same command again.`,
+    `Or remove this lab: ${commandFor(inventory, 'down')}`,
+    inventory.apps
+      ? `Then give it the two hosts of inventory/ec2-small.yaml, which fit a quota of 5 vCPUs.`
+      : `Then build one that fits a quota of 5 vCPUs: ${commandFor({ asked: { inventory: 'ec2-small' } }, 'up')}`,
+  ].join('\n')
+}
+
 /** From specific to general. The last one matches everything. */
 const translations: readonly Translation[] = [
   {
@@ -72,7 +115,10 @@ const translations: readonly Translation[] = [
       message: 'There are no credentials for AWS',
       place: place(context),
       cause: `${context.message}${describeProfile(process.env.AWS_PROFILE)}`,
-      next: 'Configure them as for the AWS CLI: `aws configure`, `aws sso login`, AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.',
+      next: adviseOnCredentials(
+        context,
+        'Configure them as for the AWS CLI: `aws configure`, `aws sso login`, AWS_PROFILE, or AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.',
+      ),
     }),
   },
   {
@@ -82,7 +128,10 @@ const translations: readonly Translation[] = [
       message: 'The credentials for AWS have expired',
       place: place(context),
       cause: context.message,
-      next: `Get new ones (\`aws sso login\`, a new session token, or "Start Lab" at AWS Academy), check the clock of this machine, and run the same command again: it continues.${adviseOnKeys()}`,
+      next: adviseOnCredentials(
+        context,
+        `Get new ones (\`aws sso login\`, a new session token, or "Start Lab" at AWS Academy), check the clock of this machine, and run the same command again: it continues.${adviseOnKeys()}`,
+      ),
     }),
   },
   {
@@ -93,7 +142,10 @@ const translations: readonly Translation[] = [
       message: 'AWS does not accept the credentials',
       place: place(context),
       cause: context.message,
-      next: `Check which ones are used (\`aws sts get-caller-identity\`), and whether their account may use this region.${adviseOnKeys()}`,
+      next: adviseOnCredentials(
+        context,
+        `Check which ones are used (\`aws sts get-caller-identity\`), and whether their account may use this region.${adviseOnKeys()}`,
+      ),
     }),
   },
   {
@@ -115,7 +167,10 @@ const translations: readonly Translation[] = [
       message: 'The AWS Academy session has ended',
       place: place(context),
       cause: context.message,
-      next: `${renewAcademySession} Then run the same command again: it continues.${adviseOnKeys()}`,
+      next: adviseOnCredentials(
+        context,
+        `${renewAcademySession} Then run the same command again: it continues.${adviseOnKeys()}`,
+      ),
     }),
   },
   {
@@ -129,7 +184,7 @@ const translations: readonly Translation[] = [
       cause: context.message,
       next: academyRegions.includes(context.region)
         ? `The session may have ended. ${renewAcademySession} If it is running, compare your inventory with inventory/academy.yaml.`
-        : `Academy allows only ${academyRegions.join(' and ')}: give --inventory academy, or change \`region\` under \`ec2\`.`,
+        : `Academy allows only ${academyRegions.join(' and ')}: change \`region\` in ${locateRegion(context.inventory?.file)}${isAtAcademy(context) || context.inventory?.apps ? '' : ', or give --inventory academy'}.`,
     }),
   },
   {
@@ -141,6 +196,18 @@ const translations: readonly Translation[] = [
       place: place(context),
       cause: context.message,
       next: 'Give every host one of these as `type` or in `otherTypes`: t3.micro (1 GiB), t3.small (2 GiB), c7i-flex.large (4 GiB), m7i-flex.large (8 GiB). Or upgrade the account to the paid plan.',
+    }),
+  },
+  {
+    // Either an explicit deny in such a policy, or none of them allows the action.
+    codes: denied,
+    messagePattern: /service control policy/,
+    make: context => ({
+      code: 'ec2-not-permitted',
+      message: `A service control policy denies ec2:${context.action} in ${context.region}`,
+      place: place(context),
+      cause: context.message,
+      next: adviseOnRegion(context),
     }),
   },
   {
@@ -160,7 +227,7 @@ const translations: readonly Translation[] = [
       message: 'A quota of the account is reached',
       place: place(context),
       cause: context.message,
-      next: 'Remove what is not needed in this region, request a higher quota (Service Quotas in the console), or use fewer or smaller hosts. down removes what was created so far.',
+      next: adviseOnQuota(context),
     }),
   },
   {
@@ -251,13 +318,14 @@ const translations: readonly Translation[] = [
 interface Circumstances {
   /** An earlier attempt of this call may have been carried out. */
   readonly hasLostResponse?: boolean
+  readonly inventory?: LabHosts | undefined
 }
 
 export function serviceError(
   error: unknown,
   call: CallName,
   region: string,
-  { hasLostResponse }: Circumstances = {},
+  { hasLostResponse, inventory }: Circumstances = {},
 ): ServiceError {
   const { name, message, code } = error as { name?: string; message?: string; code?: string }
   const service = (/^(Aggregate|Type)?Error$/.test(name ?? '') ? code : name) ?? code ?? 'Error'
@@ -269,7 +337,7 @@ export function serviceError(
   return new ServiceError(
     service,
     serviceMessage,
-    kind.make({ action: actionOf(call), region, service, message: serviceMessage }),
+    kind.make({ action: actionOf(call), region, service, message: serviceMessage, inventory }),
     error,
     hasResponse(error) && !hasLostResponse,
   )

@@ -3,6 +3,7 @@
  * npm run e2e -- ec2 [SEEDS [FIRST]]
  */
 import { afterAll } from 'vitest'
+import { latePublicAddress } from '../support/ec2/addresses.ts'
 import { badInput } from '../support/ec2/bad-input.ts'
 import { bastion } from '../support/ec2/bastion.ts'
 import { endedEarly } from '../support/ec2/ended-early.ts'
@@ -14,7 +15,7 @@ import { posture } from '../support/ec2/posture.ts'
 import { Rig } from '../support/ec2/rig.ts'
 import { seededRuns } from '../support/ec2/seeded-runs.ts'
 import { simpleLife } from '../support/ec2/simple-life.ts'
-import { atAcademy, expiringCredentials, onFreePlan } from '../support/ec2/student-accounts.ts'
+import { atAcademy, expiringCredentials, inNewAccount, onFreePlan } from '../support/ec2/student-accounts.ts'
 import { stopAndStart, timeToLive } from '../support/ec2/time-to-live.ts'
 import { growsFromRelease, killedWhileSpreading, spreadOverZones, withFewerZones } from '../support/ec2/zones.ts'
 import { inBatches, step } from '../support/step.ts'
@@ -31,6 +32,8 @@ step('lost network: an interrupt during a stalled call', () => interruptedWhileS
 step('hosts expire by themselves', () => timeToLive(rig))
 step('a stopped lab starts again, also after its expiry', () => stopAndStart(rig))
 step("an account on AWS's free plan", () => onFreePlan(rig))
+step('a new account, with one region and 5 vCPUs', () => inNewAccount(rig))
+step('a public address that comes late, or never', () => latePublicAddress(rig))
 step('an account of AWS Academy', () => atAcademy(rig))
 step('credentials that expire during a run', () => expiringCredentials(rig))
 step('a lab with a network of its own', () => ownNetwork(rig, Math.ceil(Number(seeds) / 5), 20))

@@ -113,6 +113,12 @@ export const academyDenial = (action: string, policy?: string): ErrorResponse =>
   message: `You are not authorized to perform this operation. User: arn:aws:sts::123456789012:assumed-role/voclabs/user1=student is not authorized to perform: ec2:${action} with an explicit deny in an identity-based policy${policy ? `: arn:aws:iam::123456789012:policy/${policy}` : ''}`,
 })
 
+/** A denial by a policy of the account's organization: ekristen/aws-nuke#387. */
+export const organizationDenial = (action: string): ErrorResponse => ({
+  ...errorResponse('UnauthorizedOperation'),
+  message: `You are not authorized to perform this operation. User: arn:aws:iam::123456789012:user/me is not authorized to perform: ec2:${action} with an explicit deny in a service control policy`,
+})
+
 /** The same error as the AWS SDK throws it. */
 export function sdkError(code: Ec2ErrorCode, ...names: readonly string[]): Error {
   const { status, message } = errorResponse(code, ...names)

@@ -13,8 +13,8 @@ export const credentials = {
 export const environmentAt = (endpoint: string) => ({ ...credentials, AWS_ENDPOINT_URL_EC2: endpoint })
 
 /** A client for the whole API, as another user of the account has it. */
-export function clientAt(endpoint: string): EC2 {
+export function clientAt(endpoint: string, inRegion: string = region): EC2 {
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true'
   const { EC2: Client } = createRequire(import.meta.url)('@aws-sdk/client-ec2') as typeof import('@aws-sdk/client-ec2')
-  return new Client({ region, endpoint, maxAttempts: 1 })
+  return new Client({ region: inRegion, endpoint, maxAttempts: 1 })
 }

@@ -36,7 +36,7 @@ export interface Cloud {
 type CloudOptions = MachinesSpec &
   Pick<InternetSpec, 'sshOnly'> &
   Pick<Faults, 'refuses'> &
-  Pick<Parameters<typeof startSecondUpstream>[0], 'bases'>
+  Pick<Parameters<typeof startSecondUpstream>[0], 'bases'> & { readonly region?: string }
 
 /** Seconds that moto adds to start, stop and termination of an instance. */
 const moveSeconds = 5
@@ -64,7 +64,7 @@ async function parts(spec: CloudOptions, then: (end: () => Promise<unknown>) => 
   const moto = await startMoto()
   then(() => moto.stop())
   Object.assign(process.env, credentials)
-  const account = clientAt(moto.url)
+  const account = clientAt(moto.url, spec.region)
   const machines = await LocalMachines.of(spec)
   then(() => machines.remove())
 
@@ -106,7 +106,7 @@ async function parts(spec: CloudOptions, then: (end: () => Promise<unknown>) => 
     internet.gateway,
   )
   then(() => proxy.stop())
-  return { machines, internet, firewall, upstream, proxy, account, otherUser: clientAt(proxy.url) }
+  return { machines, internet, firewall, upstream, proxy, account, otherUser: clientAt(proxy.url, spec.region) }
 }
 
 /** Settings that a network of AWS and an image of Canonical would have: DNS server, trusted CAs, login user. */

@@ -205,6 +205,10 @@ export class FaultProxy {
     const memory = this.#memory
     if (action === 'DescribeInstances') memory.showInstances(answer)
     if (action === 'RunInstances') for (const item of items(answer, 'instancesSet')) memory.showInstance(item)
+    if (this.#faults.hidesPublicAddresses?.())
+      for (const reservation of [answer, ...items(answer, 'reservationSet')])
+        for (const item of items(reservation, 'instancesSet'))
+          item.children = item.children.filter(({ name }) => name !== 'ipAddress')
     leaveOutHidden(memory, action, answer)
     for (const item of action === 'DescribeImages' ? items(answer, 'imagesSet') : []) {
       const date = child(item, 'creationDate')

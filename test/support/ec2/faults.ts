@@ -15,6 +15,8 @@ export interface Faults {
   hiddenSeconds?(): number
   /** Seconds after that until all other calls know it. */
   lagSeconds?(): number
+  /** Whether instances are listed without their public addresses. */
+  hidesPublicAddresses?(): boolean
   /** Whether there is no capacity for such an instance. */
   noRoom?(type: string, zone: string): boolean
   /** Boots real hosts as instances. */
@@ -35,6 +37,19 @@ export const freePlan = (action: string, request: URLSearchParams): ErrorRespons
   action === 'RunInstances' && !freeTypes.includes(request.get('InstanceType') ?? '')
     ? errorResponse('InvalidParameterCombination')
     : undefined
+
+/** Refusals of a new account: the free plan, whose types all have two vCPUs, and a quota of five. */
+export function newAccount(): NonNullable<Faults['refuses']> {
+  const tokens = new Set<string | null>()
+  return (action, request) => {
+    const refusal = freePlan(action, request)
+    if (refusal || action !== 'RunInstances' || request.has('DryRun')) return refusal
+    const token = request.get('ClientToken')
+    if (!tokens.has(token) && 2 * (tokens.size + 1) > 5) return errorResponse('VcpuLimitExceeded')
+    tokens.add(token)
+    return undefined
+  }
+}
 
 /** A clock on which five minutes pass at once: a sleep advances it. */
 export class VirtualClock implements Clock {

@@ -28,6 +28,8 @@ export interface Ran {
   /** Resources that have changed or would change. */
   readonly changed: readonly string[]
   readonly calls: readonly string[]
+  /** The addresses at which the run has waited for SSH. */
+  readonly contacted: readonly string[]
   /** Messages at the end of the run. */
   readonly reminders: readonly string[]
   /** Further messages at the end of an incomplete run. */
@@ -145,6 +147,7 @@ export class Rig {
     const lab = parseInventory('ec2.yaml', inventory, { roleVars: {} })
     const killed = new AbortController()
     interrupt?.addEventListener('abort', () => killed.abort(new Error('interrupted')))
+    const contacted: string[] = []
     const events: Event[] = []
     const emit = (event: object) => void events.push(event as Event)
     const before = this.proxy.calls.length
@@ -163,7 +166,8 @@ export class Rig {
       spread: ['control-plane'],
       clock: this.clock,
       ...(offline && { open: name => sometimesOffline(openApi(name), offline) }),
-      isReachable: async () => {
+      isReachable: async (_, { address }) => {
+        contacted.push(address)
         if (interruptAt === 'SSH') killed.abort(new Error('interrupted'))
         killed.signal.throwIfAborted()
         return true
@@ -206,6 +210,7 @@ export class Rig {
       error,
       events,
       changed,
+      contacted,
       calls: this.proxy.calls.slice(before),
       reminders: [...blockers, ...run.reminders],
       earlyExitReminders,

@@ -1,9 +1,11 @@
 import assert from 'node:assert'
+import { readFileSync } from 'node:fs'
 import { expect } from 'vitest'
 import type { Failure } from '../../../engine/report/events.ts'
-import { academyDenial, errorResponse } from '../../../providers/ec2/testing/error-responses.ts'
+import { academyDenial, errorResponse, organizationDenial } from '../../../providers/ec2/testing/error-responses.ts'
 import { accountState } from './account-state.ts'
-import { freePlan } from './faults.ts'
+import { region } from './client.ts'
+import { freePlan, newAccount } from './faults.ts'
 import { newest, ofArm } from './images.ts'
 import { noError, type Ran, type Rig, smallLab } from './rig.ts'
 
@@ -34,6 +36,26 @@ export async function onFreePlan(rig: Rig): Promise<void> {
   await rig.reset({ refuses: freePlan })
   noError(await rig.up(smallLab.replaceAll(/t3\.\w+/g, 't4g.small')), 'up on ARM')
   expect(await listInstances(rig, 'ImageId'), 'images of ARM types').toEqual([ofArm, ofArm])
+}
+
+/** The hosts of a shipped inventory, in the region of the rig. */
+const readShipped = (name: string): string =>
+  readFileSync(new URL(`../../../inventory/${name}.yaml`, import.meta.url), 'utf8')
+    .replace(/^ {2}region: .*/m, `  region: ${region}\n  operators: 203.0.113.7/32`)
+    .replace(/^vars:.*/ms, '')
+
+export async function inNewAccount(rig: Rig): Promise<void> {
+  await rig.reset({ refuses: action => organizationDenial(action) })
+  expectFailure(await rig.up(), 'ec2-not-permitted', /service control policy.*allow only one region/)
+
+  await rig.reset({ refuses: newAccount() })
+  expectFailure(await rig.up(readShipped('ec2')), 'ec2-quota', /--inventory ec2-small/)
+
+  await rig.reset({ refuses: newAccount() })
+  noError(await rig.up(readShipped('ec2-small')), 'up of ec2-small')
+  expect(await listInstances(rig, 'InstanceType'), 'types').toEqual(['c7i-flex.large', 't3.small'])
+  noError(await rig.down(readShipped('ec2-small')), 'down')
+  expect((await accountState(rig.account)).tagged, 'things left').toEqual([])
 }
 
 export async function atAcademy(rig: Rig): Promise<void> {

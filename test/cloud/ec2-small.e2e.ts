@@ -1,0 +1,79 @@
+/**
+ * The shipped inventory/ec2-small.yaml in a new account: on the free plan, and with a quota of 5 vCPUs. Each instance is
+ * a local host, and the operator reaches them only by SSH. Needs root.
+ */
+import { chmod, mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, expect } from 'vitest'
+import { labLayout } from '../../engine/state/layout.ts'
+import { accountState } from '../support/ec2/account-state.ts'
+import { checkipName, startCheckip } from '../support/ec2/checkip.ts'
+import { environmentAt } from '../support/ec2/client.ts'
+import { openCloud } from '../support/ec2/cloud.ts'
+import { newAccount } from '../support/ec2/faults.ts'
+import { nameOfThisRun } from '../support/lab-name.ts'
+import { homeIn, Laptop } from '../support/laptop.ts'
+import { laptopSteps } from '../support/laptop-steps.ts'
+import { leftOfLab } from '../support/machine-state.ts'
+import { changedIds } from '../support/run-playbook.ts'
+
+const name = nameOfThisRun('small')
+const folder = await mkdtemp(join(tmpdir(), 'andamio-ec2-small-'))
+await chmod(folder, 0o755)
+const layout = labLayout(join(homeIn(join(folder, 'laptop')), '.local/state/andamio/ec2-small'))
+const cloud = await openCloud({
+  folder,
+  name,
+  region: 'eu-north-1',
+  // The memory of the inventory's instance types.
+  hosts: { cp: '4G', nfs: '2G' },
+  cpus: { cp: 2 },
+  as: host => ({ knownHostsFile: layout.host(host).knownHosts, identityFile: layout.loginKey }),
+  sshOnly: true,
+  refuses: newAccount(),
+})
+const checkip = await startCheckip(cloud.internet.gateway)
+await writeFile(join(folder, 'ca.crt'), `${cloud.upstream.ca}\n${checkip.ca}`)
+const laptop = await Laptop.create({
+  folder: join(folder, 'laptop'),
+  platform: 'darwin/arm64',
+  programs: ['cat', 'mkdir', 'readlink'],
+  within: cloud.internet.asOperator,
+  env: { ...environmentAt(cloud.proxy.url), NODE_EXTRA_CA_CERTS: join(folder, 'ca.crt') },
+  etc: {
+    'resolv.conf': `nameserver ${cloud.upstream.address}\n`,
+    hosts: `127.0.0.1 localhost\n${cloud.internet.gateway} ${checkipName}\n`,
+  },
+  upstream: cloud.upstream.variables,
+})
+
+const { run, step, transfer } = laptopSteps(laptop, { inventory: 'ec2-small', lab: 'ec2-small' })
+
+step('up builds the lab within the quota', async () => {
+  await run(0, 'up')
+  expect((await accountState(cloud.account)).hosts, 'hosts').toEqual(['cp', 'nfs'])
+})
+
+step('the file manager serves a client from NFS', async () => {
+  await transfer('upload')
+  await transfer('download')
+  const find = ['sudo', 'find', '/mnt/nfs-share', '-name', 'notes.bin']
+  expect(await laptop.exec('andamio', 'exec', '--inventory', 'ec2-small', 'nfs', '--', ...find)).toContain('/notes.bin')
+})
+
+step('a second up changes nothing', async () => {
+  expect(changedIds(await run(0, 'up'))).toEqual([])
+})
+
+step('down leaves nothing', async () => {
+  await run(0, 'down', '--yes')
+  expect((await accountState(cloud.account)).tagged, 'left in the account').toEqual([])
+})
+
+afterAll(async () => {
+  checkip.close()
+  await cloud.close()
+  expect(await leftOfLab(name), 'left by the local hosts').toEqual([])
+  await rm(folder, { recursive: true, force: true })
+})
