@@ -247,6 +247,21 @@ describe("the teacher's examples", () => {
 })
 
 test.each([
+  ['other/demo', {}, true],
+  ['redis', {}, false],
+  ['other/demo', { 'README.md': 'kubectl apply -f lesson/' }, false],
+  ['other/demo', { 'app/b.yaml': textOf([configMap('settings', { HOST: 'demo' })]) }, false],
+])('a top folder that runs %s, with %j, is named as another exercise: %s', async (image, files, isNamed) => {
+  const { warnings } = await init({
+    'app/a.yaml': pod('app'),
+    'app/Dockerfile': emptyImage,
+    'lesson/a.yaml': textOf([deployment('demo', { container: { image } }), service('demo')]),
+    ...files,
+  })
+  expect(warnings.includes("./lesson runs none of the project's images")).toBe(isNamed)
+})
+
+test.each([
   ['COPY tally /tally', ['/tally'], './images/tally'],
   ['COPY tally /bin/\nRUN chmod +x /bin/tally\nCMD ["tally", "-v"]', undefined, './images/tally'],
   ['COPY tally /bin/count', ['sh', '-c', 'count 3'], './images/tally'],

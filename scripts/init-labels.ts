@@ -11,7 +11,7 @@ import { planNodes } from '../lab/inventory/resource-requests.ts'
 
 type Labels = Readonly<Record<string, string>>
 
-export interface Labelling {
+interface Labelling {
   /** The new labels of each worker that has any. */
   readonly labels: ReadonlyMap<string, Labels>
   readonly warnings: readonly string[]

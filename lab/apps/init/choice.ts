@@ -15,9 +15,9 @@ import { containersIn, repositoryOf } from '../../../kube/systems/images.ts'
 import { readObjects } from '../app.ts'
 import { findInstall, type Install } from '../declared-installs.ts'
 import { type FoundDockerfile, hasJoinedName, isWellKnown, matchForProposals, scoreMatch } from '../dockerfiles.ts'
-import type { Deployment } from '../project.ts'
+import { type Deployment, isInside } from '../project.ts'
 import { findUnlisted } from './unlisted.ts'
-import { chooseVariants, type Variant, type VariantChoice } from './variants.ts'
+import { chooseVariants, identify, type Variant, type VariantChoice } from './variants.ts'
 
 export interface Candidate {
   readonly deployment: Deployment
@@ -151,6 +151,27 @@ export function findOverlappingFolders(root: string, deployment: Deployment): re
     )
   const topFolderOf = (path: string) => relative(root, path).split('/')[0]
   return [...indexBy(paths, imagesIn).values()].find(group => new Set(group.map(topFolderOf)).size > 1) ?? []
+}
+
+/**
+ * Top folders that look like another exercise: beside the project's own images they run only unknown ones, no command
+ * has `applied` them, and no other object names their Services.
+ */
+export function findUnrelatedFolders(
+  root: string,
+  { written, objects }: Part,
+  isBuilt: (image: string) => boolean,
+  applied: readonly string[],
+): readonly string[] {
+  if ('chart' in written || !containersIn(objects).some(({ image }) => isBuilt(image))) return []
+  return written.manifests.filter(folder => {
+    if (dirname(folder) !== root || !isFolder(folder) || applied.some(path => isInside(path, folder))) return false
+    const own = readUnrendered({ manifests: [folder] })
+    const images = containersIn(own).map(({ image }) => image)
+    const others = JSON.stringify(objects.filter(object => !own.map(identify).includes(identify(object))))
+    const isCalled = own.some(({ kind, metadata }) => kind === 'Service' && others.includes(metadata.name))
+    return images.length > 0 && !isCalled && !images.some(image => isBuilt(image) || isWellKnown(image))
+  })
 }
 
 const countBuilds = (parts: readonly Candidate[]): number => parts.flatMap(({ builds }) => builds).length

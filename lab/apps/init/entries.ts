@@ -34,7 +34,15 @@ import { wantsNginx } from '../platform.ts'
 import { findDeployments, isInside, listProjectFiles } from '../project.ts'
 import { groupByKey, type Proposal, proposeBuilds } from '../proposals.ts'
 import { findCopiedBuilds, findScriptBuilds, type ScriptBuild } from '../script-builds.ts'
-import { type Candidate, chooseParts, findOverlappingFolders, type Part, type Project, refinePart } from './choice.ts'
+import {
+  type Candidate,
+  chooseParts,
+  findOverlappingFolders,
+  findUnrelatedFolders,
+  type Part,
+  type Project,
+  refinePart,
+} from './choice.ts'
 import { findDataSources } from './env-files.ts'
 import { warnOfOutsideSources } from './outside.ts'
 import { formatReplacements, type LabAddresses, warnOfStaleSelectors } from './replacements.ts'
@@ -96,6 +104,10 @@ export async function draftEntries(project: Project, base: string, fromCompose =
     .filter(({ length }) => length > 0))
     warnings.push(
       `joining ${paths.map(path => formatPath(path, base)).join(' and ')} is a guess, because they run the same image. If they are alternatives, keep one under manifests`,
+    )
+  for (const folder of parts.flatMap(part => findUnrelatedFolders(root, part, image => proposals.has(image), applied)))
+    warnings.push(
+      `${formatPath(folder, base)} runs none of the project's images, and no other manifest refers to it. If it is another exercise, remove it from manifests`,
     )
   const dataSources = parts.map((_, index) => findDataSources(root, objectsOfParts, index))
   warnings.push(

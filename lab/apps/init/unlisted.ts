@@ -18,7 +18,7 @@ import { readDocuments } from '../declared-builds.ts'
 import { isInside } from '../project.ts'
 import { identify } from './variants.ts'
 
-export interface Unlisted {
+interface Unlisted {
   /** Files that a command of the project applies, or that have an object to which the app refers. */
   readonly added: readonly string[]
   readonly leftOut: readonly string[]
