@@ -82,6 +82,17 @@ describe("the student's Dockerfiles", () => {
     expect((await init(joined)).entry.images).toEqual({ 'ana/brokernotes': './broker', 'ana/lab2server': './server' })
   })
 
+  test('the last one gets the last image of a local registry, as a guess', async () => {
+    const images = pod('localhost:5000/tally', 'localhost:5000/asker')
+    const { entry, warnings } = await init({
+      'a.yaml': images,
+      'tally/Dockerfile': emptyImage,
+      'askerTool/Dockerfile': emptyImage,
+    })
+    expect(entry.images).toEqual({ 'localhost:5000/tally': './tally', 'localhost:5000/asker': './askerTool' })
+    expect(warnings.match(/\S+ is a guess/g)).toEqual(['localhost:5000/asker is a guess'])
+  })
+
   test("do not fit another account's image by a part of its name", async () => {
     const files = {
       'a.yaml': pod('ana/api', 'other/database'),

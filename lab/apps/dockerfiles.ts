@@ -181,8 +181,21 @@ export function matchForProposals(
   const own = [...matches.keys(), ...joined.map(([image]) => image)].map(repositoryOf)
   const hasSibling = (image: string) =>
     own.some(other => other !== repositoryOf(image) && dirname(other) === dirname(repositoryOf(image)))
-  return new Map([...matches, ...joined.filter(([image]) => matches.size === 0 || hasSibling(image))])
+  const all = new Map([...matches, ...joined.filter(([image]) => matches.size === 0 || hasSibling(image))])
+  // No node can pull from localhost, so the last such image gets the last Dockerfile.
+  const local = containers.map(({ image }) => image).filter(image => isOnLocalhost(image) && !all.has(image))
+  const used = [...all.values()].flat().map(({ name }) => name)
+  const unused = dockerfiles.filter(({ name }) => !used.includes(name))
+  if (new Set(local.map(repositoryOf)).size === 1 && new Set(unused.map(({ name }) => name)).size === 1)
+    for (const image of local) all.set(image, unused)
+  return all
 }
+
+const isOnLocalhost = (image: string): boolean => /^(localhost|127\.0\.0\.1)(:\d+)?\//.test(image)
+
+/** Whether an image of a local registry has got this Dockerfile only because both were left over. */
+export const isPairGuessed = (use: Container, file: FoundDockerfile): boolean =>
+  isOnLocalhost(use.image) && scoreMatch(file, use) === 0 && !hasJoinedName(use.image, file)
 
 /** Missing `COPY` sources that fail with every builder. A glob needs its folder, unless another source exists. */
 export function missingSources(sources: readonly string[], folder: string): readonly string[] {

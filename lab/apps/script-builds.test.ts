@@ -48,6 +48,11 @@ test.each([
   'mvn package',
 ])('%j has none that is certain', script => expect(find({ 'run.sh': script })).toEqual([]))
 
+test('a code block of a README starts in the project again', () => {
+  const readme = '```\ncd ~/.ssh\n```\n```sh\ngcc -o a c/main.c\n```'
+  expect(find({ 'README.md': readme })).toEqual(['. | gcc -o a c/main.c | c | a | 5'])
+})
+
 test("a script's build hides that of the README, and make starts each line in its own folder", () => {
   const files = {
     'README.md': 'cd clone/raft\n$ go build -o s\ngo build -o other',

@@ -63,6 +63,8 @@ function readScript(file: string, root: string): readonly ScriptBuild[] {
   for (const { text, line } of listLines(readOrEmpty(file))) {
     // make starts a shell for each line.
     if (/makefile$/i.test(file)) folders = [dirname(file)]
+    // A README's next code block rarely goes on in a folder outside of the project.
+    if (/^\s*```/.test(text) && folders.at(-1) === undefined) folders = [dirname(file)]
     for (const [token] of text.matchAll(/[()]|(?:"[^"]*"|'[^']*'|\$\([^)]*\)|[^;&|()])+/g)) {
       const command = token.trim().replace(/^(@|\$ )/, '')
       const words = splitWords(command)

@@ -21,6 +21,7 @@ import { checkBuild, toBuild } from '../builds.ts'
 import { findComposeFiles, readCompose } from '../compose/config.ts'
 import { convertCompose, isConverted } from '../compose/convert.ts'
 import { findAppliedPaths } from '../declared-builds.ts'
+import { isPairGuessed } from '../dockerfiles.ts'
 import {
   formatData,
   formatDeployment,
@@ -92,6 +93,13 @@ export async function draftEntries(project: Project, base: string, fromCompose =
     warnings.push(
       `the manifests are a guess, because ${formatDeployment(deployment, base)} could not be read${describeFirst(mistakes)}. If that is the app, fix it, delete the inventory and run init again`,
     )
+  for (const use of new Map(objects.flatMap(imageUsesIn).map(each => [each.image, each])).values()) {
+    const file = dockerfiles.find(({ path }) => path === proposals.get(use.image)?.[0]?.dockerfile)
+    if (file && isPairGuessed(use, file))
+      warnings.push(
+        `the build of ${use.image} is a guess, because ${formatPath(file.path, base)} has another name. If it is wrong, correct it under images`,
+      )
+  }
   const charts = listCharts(parts)
   const leftOut = [...skipped.filter(path => !charts.has(path)), ...parts.flatMap(part => part.leftOut)]
   warnings.push(...parts.flatMap(part => [...describeVariants(part, base), ...warnOfStaleSelectors(part, base)]))
