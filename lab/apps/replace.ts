@@ -9,6 +9,7 @@ import { kindOf } from '../../kube/api/kinds.ts'
 import { type AnyObject, type ObjectRef, refOf, showRef } from '../../kube/api/objects.ts'
 import type { AppImage } from '../../kube/images/context.ts'
 import { readStartSettings } from '../../kube/images/start-settings.ts'
+import { selectsPodsOf } from '../../kube/manifest/lint/addresses.ts'
 import { locate } from '../../kube/manifest/lint/finding.ts'
 import { withField } from '../../kube/manifest/normalize.ts'
 import { fieldAt, type ParsedObject } from '../../kube/manifest/read/parsed.ts'
@@ -166,7 +167,44 @@ export function planReplacements(app: ReplacedApp, lab: ReplacingLab): Replaced 
         `\`replace\` has ${text}, which is in no object, and in no CMD, ENTRYPOINT or ENV that a container uses. Correct that key or remove it; files that are copied into an image are not searched`,
       )
   }
-  return { documents, replacements, folders: [...folders].sort() }
+  return { documents: markRegistries(documents, replacements, findings), replacements, folders: [...folders].sort() }
+}
+
+/** On a pod template. Its value is a key of `replace`, so it becomes the public address. */
+const publicAddressAnnotation = 'andamio.dev/public-address'
+
+/**
+ * A program that is given both a Service and the public address may register the second with the first, and a course's
+ * broker hands out its first registration for ever. So the pods of that Service are replaced when the address changes.
+ */
+function markRegistries(
+  documents: readonly ParsedObject[],
+  replacements: Replacements,
+  findings: Findings,
+): readonly ParsedObject[] {
+  const registrations = documents.flatMap(({ object }) => {
+    const used = new Map<string, Address | undefined>()
+    replaceAddresses(object, replacements, text => {
+      used.set(text, replacements.get(text))
+      return text
+    })
+    const [text] = [...used].find(([, address]) => address && 'public' in address) ?? []
+    const names = [...used.values()].flatMap(address => (address && 'service' in address ? address.service.name : []))
+    const services = documents.filter(
+      ({ object }) => kindOf(object) === 'Service' && names.includes(object.metadata.name),
+    )
+    return text === undefined ? [] : services.map(service => ({ text, service: service.object }))
+  })
+  return documents.map(parsed => {
+    const { object } = parsed
+    const { text } = registrations.find(({ service }) => selectsPodsOf(service, object)) ?? {}
+    if (text === undefined || !/^(Deployment|StatefulSet|DaemonSet)$/.test(kindOf(object))) return parsed
+    findings.notes.push(`replaces the pods of ${showRef(refOf(object))} when the address for clients changes`)
+    return {
+      ...parsed,
+      object: withField(object, ['spec', 'template', 'metadata', 'annotations', publicAddressAnnotation], text),
+    }
+  })
 }
 
 function describeAddress(address: Address): string {

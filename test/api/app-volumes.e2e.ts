@@ -69,7 +69,10 @@ async function up(options: { check?: boolean; yes?: boolean } = {}): Promise<rea
   const run = createRun({
     options: { yes: false, ...options },
     lab: { ...hosts, name: 'demo', apps, vars, hosts: hosts.hosts.map(host => ({ ...host, vars })) },
-    provider: { ...strictProvider({ cp: running('127.0.0.1', lab.public), nfs: running(lab.storage) }), destroy: () => ({ shared: [], hosts: new Map() }) },
+    provider: {
+      ...strictProvider({ cp: running('127.0.0.1', lab.public), nfs: running(lab.storage) }),
+      destroy: () => ({ shared: [], hosts: new Map() }),
+    },
     stateFolder: folder,
     known: {
       [systemsFact]: [probe, fileManager, ...read.map(({ system }) => system)],
@@ -92,14 +95,14 @@ async function up(options: { check?: boolean; yes?: boolean } = {}): Promise<rea
     else if (!(error instanceof RunStopped)) throw error
   }
   await run.close()
-  return log.sort()
+  return log
 }
 
 /** Returns the losses. */
 async function applyAsPlanned(): Promise<readonly string[]> {
   const plan = await up({ check: true })
   expect(plan.filter(line => line.startsWith('failed'))).toEqual([])
-  expect(await up({ yes: true })).toEqual(plan)
+  expect((await up({ yes: true })).toSorted()).toEqual(plan.toSorted())
   expect([await up(), await liveField(cluster, claim, 'status.phase')]).toEqual([[], 'Bound'])
   return plan.filter(line => line.startsWith('loss'))
 }
@@ -128,8 +131,13 @@ step("the app takes over the sample's volume and claim, and a script needs --yes
   await expectCommand(lab.public)
 })
 
-step('a new public address reaches the servers', async () => {
+step('a new public address reaches the servers, after a new broker has forgotten the old one', async () => {
   lab.public = '127.0.0.11'
+  expect((await up({ check: true })).slice(0, 3)).toEqual([
+    'manifest Deployment default/broker-deployment',
+    'manifest-ready practica (servers of its replaced addresses)',
+    'manifest Deployment default/server-deployment',
+  ])
   expect(await applyAsPlanned()).toEqual([])
   await expectCommand('127.0.0.11')
 })

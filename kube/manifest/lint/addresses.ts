@@ -147,7 +147,7 @@ const withPorts = (variables: readonly Text[]): readonly Text[] =>
     return { ...text, port: port?.value }
   })
 
-const selectsPodsOf = (service: AnyObject, workload: AnyObject): boolean => {
+export const selectsPodsOf = (service: AnyObject, workload: AnyObject): boolean => {
   const selector = Object.entries(mappingAt(service, 'spec.selector'))
   return selector.length > 0 && selector.every(([key, value]) => podLabelsOf(workload)[key] === value)
 }

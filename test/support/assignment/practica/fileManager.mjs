@@ -1,10 +1,10 @@
 // A stand-in for a course's three compiled programs, with their habits: a connection without data ends a server, any
-// four bytes are taken for a length, names are not resolved, and a server does not listen before its broker has answered.
+// four bytes are taken for a length, names are not resolved, a server exits if its broker refuses it, and the broker
+// hands out the first address that was registered.
 import { once } from 'node:events'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { connect, createServer, isIPv4 } from 'node:net'
 import { buffer } from 'node:stream/consumers'
-import { setTimeout as sleep } from 'node:timers/promises'
 
 const [program, brokerIp = '', brokerPort = '', ...args] = process.argv.slice(2)
 
@@ -50,13 +50,13 @@ function runBroker() {
   /** @type {string[]} */
   let server = []
   serve(32002, ([command, ...address]) => {
-    if (command === 'register') server = address
+    if (command === 'register' && server.length === 0) server = address
     return server
   })
 }
 
 async function runServer() {
-  while (!(await call(brokerIp, brokerPort, ['register', ...args]).catch(console.error))) await sleep(1000)
+  await call(brokerIp, brokerPort, ['register', ...args])
   serve(32001, ([command, name, text = '']) => {
     if (command === 'upload') return writeFileSync(`FileManagerDir/${name}`, text)
     return command === 'download'
@@ -73,4 +73,4 @@ async function runClient() {
 }
 
 process.on('SIGTERM', () => process.exit())
-await { broker: runBroker, server: runServer, client: runClient }[program ?? '']?.()
+await (program === 'broker' ? runBroker() : program === 'server' ? runServer() : runClient())
