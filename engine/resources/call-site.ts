@@ -2,6 +2,7 @@
 import { type AnyResource, absent, type Ref } from '../resource/resource.ts'
 import { inStrictMode, refusePlaceholders } from '../shell/placeholder.ts'
 import { mayProvide } from './prerequisites.ts'
+import { daemonReload } from './unit.ts'
 
 type Factory = (...args: readonly unknown[]) => unknown
 
@@ -76,8 +77,10 @@ const ignoredKinds = new Set(['systemd-unit', 'user', 'reboot'])
  * command may still create it, as nginx's package creates its default site.
  */
 const whyMayBeRecreated: NonNullable<AnyResource['unsure']> = function (this: AnyResource, current, will) {
-  if (this.probe.of === 'api' || this.diff(current, will).length > 0 || this.diff(absent, will).length > 0)
-    return undefined
+  // A unit's reload says nothing about whether an earlier change will create or restart it.
+  const differs = (state: typeof current): boolean =>
+    this.diff(state, will).some(({ attribute }) => attribute !== daemonReload)
+  if (this.probe.of === 'api' || differs(current) || differs(absent)) return undefined
   const cause = will.earlier?.().findLast((other: Ref) => !ignoredKinds.has(other.kind) && mayProvide(other, this))
   return cause && `${cause.kind} ${cause.id} may change it`
 }

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest'
 import type { HostProbe } from '../resource/probe.ts'
 import { type AnyResource, absent, present, remainingChanges, type WillChange } from '../resource/resource.ts'
+import { resources } from './catalogue.ts'
 import { sha256 } from './content.ts'
 import { file } from './file.ts'
 import { mount, mountUnit } from './mount.ts'
@@ -90,6 +91,13 @@ test('an inactive unit is loaded again if its file or a drop-in has changed, or 
   expect(unit.diff(absent, after('a.service'))).toEqual([])
   expect(remainingChanges(unit, outdated)).toEqual([])
   expect(systemdUnit({ name: 'a' }).diff(outdated, nothing)).toEqual([])
+})
+
+test('a unit that declares no state stays unknown after a change of its file, as saved plans have it', () => {
+  const service = { kind: 'file', id: '/etc/systemd/system/a.service' }
+  const unit = resources.systemdUnit({ name: 'a', freshAfter: [] })
+  const will = { change: () => true, earlier: () => [service] }
+  expect(unit.unsure?.(present({ ...state, active: 'inactive' }), will)).toBe(`file ${service.id} may change it`)
 })
 
 test('an own unit file without [Install] gets a warning, and is not called enabled', () => {

@@ -50,8 +50,8 @@ describe('units', () => {
 
   test("a timer's service gets its new file and its drop-in while it is inactive", async () => {
     await useRole(`${job}; return v === 'timer' ? [service, timer] : [service, unit, timer]`)
-    await converge()
-    expect(await converge('--var app.v=2')).toContain('h1 systemd-unit job.service')
+    await run(up)
+    expect(await changes(`${up} --var app.v=2`)).toContain('h1 systemd-unit job.service')
     expect(await runJob()).toBe('2')
     await host.sh(sh`cd /etc/systemd/system; mkdir job.service.d
 printf '[Service]\nExecStart=sh -c "echo more >/run/job"\n' >job.service.d/more.conf`)
@@ -67,22 +67,25 @@ printf '[Service]\nExecStart=sh -c "echo more >/run/job"\n' >job.service.d/more.
       "return [r.systemdUnit({ name: 'app', enabled: true, running: true, unitFile: '[Service]\\nExecStart=sleep 1d\\n' })]",
     )
     expect(await run(up, 0, 'created and started app.service', 'will not start at boot')).not.toContain('enabled')
-    await run(drift, 0, 'will not start at boot')
+    await run(up, 0, 'Nothing to do', 'will not start at boot')
   })
 
   test('a host of 0.8.0 has nothing to do, and a plan of that release applies with the reload', async () => {
     const release = await createProjectOf('54440af7')
     onTestFinished(release.remove)
     const role = `${job}; return [service, unit, timer,
+      r.file({ path: '/etc/systemd/system/boot.service', content: '[Service]\\nExecStart=echo ' + v + '\\n[Install]\\nWantedBy=multi-user.target\\n' }),
+      r.systemdUnit({ name: 'boot', enabled: true }),
       r.systemdUnit({ name: 'static' + v, enabled: true, unitFile: '[Service]\\nExecStart=true\\n' }),
       r.mount({ what: 'tmpfs', where: '/mnt/kept-1', type: 'tmpfs', options: ['size=1m'] }),
       r.nfsExport({ path: '/opt', to: ['10.0.0.5', '10.0.0.4'], options: ['ro', 'fsid=9'] })]`
     for (const project of [release, user]) await useRole(role, project)
     await release.run(up)
     expect(await changes(up)).toEqual([])
-    await release.run(`${up} --var app.v=3 --check --out plan.json`, 2)
+    await release.run(`${up} --var app.v=3 --check --out plan.json`, 3)
     await release.run(`mv node_modules old; ln -s ${user.folder}/node_modules; andamio up --plan plan.json`)
     expect(await runJob()).toBe('3')
+    expect(await host.sh('systemctl show -P ExecStart boot')).toContain('echo 3')
   })
 })
 
