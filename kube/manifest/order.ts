@@ -2,9 +2,10 @@
 import { basename } from 'node:path'
 import { nodePortsOf } from '../api/errors.ts'
 import { isCustom, kindOf } from '../api/kinds.ts'
+import { findCalls } from './callers.ts'
 import { type Bundle, type Catalog, type Declared, indexBy } from './catalog.ts'
 import { selects } from './lint/services.ts'
-import { managesCrds, podSpecOf, podTemplatePath, stringsAt, valuesAt } from './references.ts'
+import { managesCrds, podSpecOf, podTemplatePath, stringsAt } from './references.ts'
 import { waitsOnlyForSchedulableNodes } from './status.ts'
 
 /** Objects that are applied without a wait between them, and then waited for together. */
@@ -96,25 +97,6 @@ function stagesOf(bundle: Bundle, objects: readonly Declared[], catalog: Catalog
     ...split(isAwaitedLast ? findServers(objects) : [], () => `${bundle.name} (servers of its hooks)`),
     ...postHookStages,
   ]
-}
-
-/**
- * A program that is given a Service's cluster IP may connect only once, at its start, so the pods behind that Service
- * come first. That leaves out pods whose readiness may depend on their callers.
- */
-function findCalls(objects: readonly Declared[], catalog: Catalog): Record<'callers' | 'called', readonly Declared[]> {
-  const workloads = objects.filter(({ ref }) => podTemplatePath(ref))
-  const startsAlone = ({ object, services = [] }: Declared): boolean =>
-    services.length === 0 &&
-    ['initContainers', 'containers.readinessProbe.httpGet', 'containers.readinessProbe.exec'].every(
-      path => valuesAt(podSpecOf(object), path).length === 0,
-    )
-  const calledBy = ({ services = [] }: Declared): readonly Declared[] =>
-    services
-      .flatMap(ref => catalog.find(ref) ?? [])
-      .flatMap(service => workloads.filter(workload => selects(service, workload) && startsAlone(workload)))
-  const callers = workloads.filter(workload => calledBy(workload).length > 0)
-  return { callers, called: [...new Set(callers.flatMap(calledBy))] }
 }
 
 const databaseImage = /(^|\/)(postgres(ql)?|postgis|mysql|mariadb|mongo(db)?|redis|valkey|rabbitmq)(:|@|$)/

@@ -14,6 +14,7 @@ import { manifestsPruned, pruneWorkloads } from './prune.ts'
 import { assertNoMistakes } from './read/parsed.ts'
 import { manifestReady } from './ready.ts'
 import { rebindVolumes } from './rebind.ts'
+import { withServersEnded } from './servers-ended.ts'
 import { isAwaited } from './status.ts'
 
 interface Options {
@@ -71,5 +72,5 @@ export function manifestResources(
     const waiting = { inventory: catalog.inventory, limitSeconds: readySeconds, freeCapacity, unblock }
     return [{ ...manifestReady(id, awaited, waiting), system: bundle.system }]
   })
-  return prune ? [...resources, manifestsPruned(catalog, prune)] : resources
+  return [...withServersEnded(resources, catalog), ...(prune ? [manifestsPruned(catalog, prune)] : [])]
 }

@@ -9,6 +9,7 @@ import { kindOf } from '../../kube/api/kinds.ts'
 import { type AnyObject, type ObjectRef, refOf, showRef } from '../../kube/api/objects.ts'
 import type { AppImage } from '../../kube/images/context.ts'
 import { readStartSettings } from '../../kube/images/start-settings.ts'
+import { brokerAnnotation } from '../../kube/manifest/callers.ts'
 import { selectsPodsOf } from '../../kube/manifest/lint/addresses.ts'
 import { locate } from '../../kube/manifest/lint/finding.ts'
 import { withField } from '../../kube/manifest/normalize.ts'
@@ -167,17 +168,14 @@ export function planReplacements(app: ReplacedApp, lab: ReplacingLab): Replaced 
         `\`replace\` has ${text}, which is in no object, and in no CMD, ENTRYPOINT or ENV that a container uses. Correct that key or remove it; files that are copied into an image are not searched`,
       )
   }
-  return { documents: markRegistries(documents, replacements, findings), replacements, folders: [...folders].sort() }
+  return { documents: markBrokers(documents, replacements, findings), replacements, folders: [...folders].sort() }
 }
 
-/** On a pod template. Its value is a key of `replace`, so it becomes the public address. */
-const publicAddressAnnotation = 'andamio.dev/public-address'
-
 /**
- * A program that is given both a Service and the public address may register the second with the first, and a course's
- * broker hands out its first registration for ever. So the pods of that Service are replaced when the address changes.
+ * A program that is given both a Service and the public address may register the second with the first. The pods of
+ * that Service get the key as an annotation, so that they are replaced, and forget the address, when it changes.
  */
-function markRegistries(
+function markBrokers(
   documents: readonly ParsedObject[],
   replacements: Replacements,
   findings: Findings,
@@ -199,10 +197,12 @@ function markRegistries(
     const { object } = parsed
     const { text } = registrations.find(({ service }) => selectsPodsOf(service, object)) ?? {}
     if (text === undefined || !/^(Deployment|StatefulSet|DaemonSet)$/.test(kindOf(object))) return parsed
-    findings.notes.push(`replaces the pods of ${showRef(refOf(object))} when the address for clients changes`)
+    findings.notes.push(
+      `takes ${showRef(refOf(object))} for a broker: its servers end before it restarts, which it does at a new address for clients`,
+    )
     return {
       ...parsed,
-      object: withField(object, ['spec', 'template', 'metadata', 'annotations', publicAddressAnnotation], text),
+      object: withField(object, brokerAnnotation, text),
     }
   })
 }

@@ -94,6 +94,7 @@ export const wordings: Wordings = {
   'pods-ready': always('wait for', '%s', any),
   'secrets-encryption': always('update', 'the encryption of Secrets'),
   'published-image': always('push', 'image %s'),
+  'servers-ended': each('stop', any),
   'standalone-kubelet': always('configure', 'the kubelet'),
   'static-pods': always('update', 'the static pods'),
   'storage-address': always('update', '%s'),

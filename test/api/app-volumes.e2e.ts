@@ -133,7 +133,8 @@ step("the app takes over the sample's volume and claim, and a script needs --yes
 
 step('a new public address reaches the servers, after a new broker has forgotten the old one', async () => {
   lab.public = '127.0.0.11'
-  expect((await up({ check: true })).slice(0, 3)).toEqual([
+  expect((await up({ check: true })).slice(0, 4)).toEqual([
+    'servers-ended practica',
     'manifest Deployment default/broker-deployment',
     'manifest-ready practica (servers of its replaced addresses)',
     'manifest Deployment default/server-deployment',

@@ -1,5 +1,5 @@
 // A stand-in for a course's three compiled programs, with their habits: a connection without data ends a server, any
-// four bytes are taken for a length, names are not resolved, a server exits if its broker refuses it, and the broker
+// four bytes are taken for a length, names are not resolved, a server registers once and exits if that fails, and the broker
 // hands out the first address that was registered.
 import { once } from 'node:events'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,0 +1,88 @@
+/** Ends the servers of an app before their broker restarts. */
+import type { Loss } from '../../engine/report/events.ts'
+import { type AnyResource, absent, present, type Resource } from '../../engine/resource/resource.ts'
+import { cluster } from '../api/cluster.ts'
+import { type AnyObject, refOf } from '../api/objects.ts'
+import type { ClusterReader } from '../api/reader.ts'
+import type { ClusterWriter } from '../api/writer.ts'
+import { brokerAnnotation, type Calls, findCalls } from './callers.ts'
+import type { Catalog, Declared } from './catalog.ts'
+import { podDataLosses } from './losses.ts'
+import { manifest } from './manifest.ts'
+import { fieldAt } from './read/parsed.ts'
+
+const limitSeconds = 300
+
+/** The Deployments that run, and whose broker is about to get new pods. */
+type Running = readonly { readonly id: string; readonly loses: readonly Loss[] }[]
+
+/**
+ * A server registers only at its start, and goes on sending heartbeats to a new broker, which a course's broker does
+ * not survive. So the servers' Deployments are deleted before their broker's pods are replaced, and applied afterwards.
+ */
+function serversEnded(app: string, { callers, called }: Calls, catalog: Catalog): Resource<Running, ClusterWriter> {
+  const compare = async (reader: ClusterReader, declared: Declared) => {
+    const { probe } = manifest(declared, catalog)
+    const found = probe.of === 'api' ? await probe.read(reader) : absent
+    return found.is === 'present' ? found.state : undefined
+  }
+  async function read(reader: ClusterReader): Promise<Running> {
+    const brokers = await Promise.all(called.map(broker => compare(reader, broker)))
+    const getsNewPods = brokers.some(
+      broker => !broker || broker.differs.some(({ attribute }) => /^(object$|spec\.template\.)/.test(attribute)),
+    )
+    if (!getsNewPods) return []
+    const [servers, live] = await Promise.all([
+      Promise.all(callers.map(server => compare(reader, server))),
+      Promise.all(callers.map(({ ref }) => reader.find(ref))),
+    ])
+    // The run will end at that refusal, with the old pods in place.
+    if ([...brokers, ...servers].some(comparison => comparison?.refusal)) return []
+    return callers.flatMap(({ id }, index) => {
+      const [object, { differs = [] } = {}] = [live[index], servers[index]]
+      return object ? { id, loses: [...differs.flatMap(({ loses = [] }) => loses), ...podDataLosses(object)] } : []
+    })
+  }
+  return {
+    kind: 'servers-ended',
+    id: app,
+    asksEarly: true,
+    probe: { of: 'api', target: cluster, read: async (reader: ClusterReader) => present(await read(reader)) },
+    diff: current =>
+      (current.is === 'present' ? current.state : []).map(({ id, loses }) => ({
+        attribute: id,
+        before: 'running',
+        after: 'ended',
+        ...(loses.length > 0 && { loses }),
+      })),
+    async apply(on) {
+      const listLive = async (): Promise<readonly AnyObject[]> =>
+        (await Promise.all(callers.map(({ ref }) => on.find(ref)))).flatMap(object => object ?? [])
+      for (const object of await listLive()) await on.delete(refOf(object), object.metadata.uid, 'Foreground')
+      await on.until("the old servers to end, before their broker's pods are replaced", limitSeconds, async () => {
+        const remaining = await listLive()
+        return remaining.length === 0 || remaining.map(({ metadata }) => metadata.name).join(', ')
+      })
+    },
+  }
+}
+
+/** Adds the end of each app's servers before its brokers, and plans the servers' manifests as new objects after it. */
+export function withServersEnded(resources: readonly AnyResource[], catalog: Catalog): readonly AnyResource[] {
+  return catalog.bundles.reduce((list, bundle) => {
+    const objects = catalog.objects.filter(declared => declared.bundle === bundle)
+    const calls = findCalls(objects, catalog, ({ object }) => fieldAt(object, brokerAnnotation) !== undefined)
+    const callers = calls.callers.filter(({ ref }) => ref.kind === 'Deployment')
+    const isOf = (some: readonly Declared[]) => (resource: AnyResource) =>
+      resource.kind === 'manifest' && some.some(({ id }) => id === resource.id)
+    const firstBroker = list.findIndex(isOf(calls.called))
+    if (callers.length === 0 || firstBroker < 0 || list.findIndex(isOf(callers)) < firstBroker) return list
+    const ended = serversEnded(bundle.name, { ...calls, callers }, catalog)
+    const asNew = (resource: AnyResource): AnyResource => ({
+      ...resource,
+      after: [...(resource.after ?? []), { kind: ended.kind, id: ended.id }],
+      diff: (current, will) => resource.diff(will.change(ended) ? absent : current, will),
+    })
+    return list.map(resource => (isOf(callers)(resource) ? asNew(resource) : resource)).toSpliced(firstBroker, 0, ended)
+  }, resources)
+}
