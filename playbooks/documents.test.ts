@@ -3,24 +3,43 @@ import { expect, test } from 'vitest'
 
 const project = new URL('../', import.meta.url)
 const list = (folder: string, recursive = false) =>
-  readdirSync(new URL(folder, project), { recursive, encoding: 'utf8' })
-const pages = [...list('.'), ...list('docs/', true).map(name => `docs/${name}`)].filter(name => name.endsWith('.md'))
+  readdirSync(new URL(folder, project), { recursive, encoding: 'utf8' }).map(name => folder + name)
+const pages = [
+  ...['', 'rubrics/', 'systems/', 'test/support/conformance/'].flatMap(folder => list(folder)),
+  ...list('docs/', true),
+].filter(name => name.endsWith('.md'))
 const read = (page: string | URL) => readFileSync(new URL(page, project), 'utf8')
 
+const anchorsOf = (page: URL) =>
+  (read(page).match(/(?<=^#+ ).*/gm) ?? []).map(
+    heading =>
+      `#${heading
+        .toLowerCase()
+        .replace(/[^\w -]/g, '')
+        .replaceAll(' ', '-')}`,
+  )
+const exists = (target: URL) => existsSync(target) && (!target.hash || anchorsOf(target).includes(target.hash))
+const linksOf = (page: string): readonly string[] => read(page).match(/(?<=\]\()[\w./#-]+(?=\))/g) ?? []
+
 test('every link between pages leads to a file and a heading that exist', () => {
-  const anchorsOf = (page: URL) =>
-    (read(page).match(/(?<=^#+ ).*/gm) ?? []).map(
-      heading =>
-        `#${heading
-          .toLowerCase()
-          .replace(/[^\w -]/g, '')
-          .replaceAll(' ', '-')}`,
-    )
   const broken = pages.flatMap(page =>
-    (read(page).match(/(?<=\]\()[\w./#-]+(?=\))/g) ?? []).flatMap(link => {
-      const target = new URL(link, new URL(page, project))
-      return existsSync(target) && (!target.hash || anchorsOf(target).includes(target.hash)) ? [] : `${page}: ${link}`
-    }),
+    linksOf(page).flatMap(link => (exists(new URL(link, new URL(page, project))) ? [] : `${page}: ${link}`)),
   )
   expect(broken).toEqual([])
+})
+
+test('every page that a message, a comment or an inventory names exists', () => {
+  const folders = ['engine', 'inventory', 'kube', 'lab', 'mirror', 'playbooks', 'providers', 'roles', 'scripts', 'systems']
+  const named = folders
+    .flatMap(folder => list(`${folder}/`, true))
+    // The transcript's script names the page that it writes, and tests invent pages.
+    .filter(name => /\.(ts|mjs|yaml)$/.test(name) && !/\.test\.ts$|\/fixtures\/|^scripts\/transcript/.test(name))
+    .flatMap(file => (read(file).match(/\bdocs\/[\w/-]+\.md(#[\w-]+)?/g) ?? []).map(path => ({ file, path })))
+  expect(named.length).toBeGreaterThan(50)
+  expect(named.filter(({ path }) => !exists(new URL(path, project)))).toEqual([])
+})
+
+test('the README links every page of the manual', () => {
+  const linked = linksOf('README.md').map(link => link.replace(/#.*/, ''))
+  expect(pages.filter(page => /^docs\/(?!adr\/)/.test(page) && !linked.includes(page))).toEqual([])
 })

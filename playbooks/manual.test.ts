@@ -11,9 +11,10 @@ import { importDefinition } from '../lab/testing/in-process.ts'
 const project = new URL('../', import.meta.url)
 const list = (folder: string, recursive: boolean) =>
   readdirSync(new URL(folder, project), { recursive, encoding: 'utf8' }).map(name => folder + name)
-const pages = [...list('', false), ...list('docs/', true), ...list('rubrics/', true)].filter(name =>
-  name.endsWith('.md'),
-)
+const pages = [
+  ...['', 'systems/', 'test/support/conformance/'].flatMap(folder => list(folder, false)),
+  ...['docs/', 'rubrics/'].flatMap(folder => list(folder, true)),
+].filter(name => name.endsWith('.md'))
 
 const start =
   /(?:^\s*|&& |\bif |\bsudo |=\S+ )(?:(?:npx )?andamio +([\w-]+)|npx zx (?:playbooks|scripts)\/([\w-]+)\.mjs)(.*)/
