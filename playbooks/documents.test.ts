@@ -29,7 +29,18 @@ test('every link between pages leads to a file and a heading that exist', () => 
 })
 
 test('every page that a message, a comment or an inventory names exists', () => {
-  const folders = ['engine', 'inventory', 'kube', 'lab', 'mirror', 'playbooks', 'providers', 'roles', 'scripts', 'systems']
+  const folders = [
+    'engine',
+    'inventory',
+    'kube',
+    'lab',
+    'mirror',
+    'playbooks',
+    'providers',
+    'roles',
+    'scripts',
+    'systems',
+  ]
   const named = folders
     .flatMap(folder => list(`${folder}/`, true))
     // The transcript's script names the page that it writes, and tests invent pages.
