@@ -10,7 +10,7 @@ const guide = readFileSync(new URL('../../docs/guides/apps.md', import.meta.url)
 const example: Files = Object.fromEntries(
   [...guide.matchAll(/^`(guestbook\/\S+)`:\n\n```\w+\n(.+?)^```$/gms)].map(([, path, text]) => [path, text]),
 )
-const [oneLine = '', allFields = ''] = guide.match(/^apps:[^`]+/gm) ?? []
+const [oneLine = '', ...entries] = guide.match(/^apps:[^`]+/gm) ?? []
 const hosts = `lab: own
 provider: local
 hosts:
@@ -41,7 +41,13 @@ it('plans the example, and says what the guide shows', async () => {
 })
 
 it('accepts the entries of the guide', () => {
-  expect(Object.keys(apps.parse(parse(allFields).apps))).toEqual(['shop', 'vote', 'cache'])
+  expect(entries.map(text => Object.keys(apps.parse(parse(text).apps)))).toEqual([
+    ['shop', 'vote', 'cache'],
+    ['practica'],
+    ['raft'],
+    ['shop'],
+    ['shop', 'cert-manager', 'keda'],
+  ])
 })
 
 it('reports all mistakes and port clashes before any play, and lets the probe give way', async () => {
