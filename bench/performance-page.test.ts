@@ -79,11 +79,11 @@ it('docs/performance.md shows the saved results', async () => {
   expect(page).toBe(performancePage(await loadAllResults()))
 })
 
-it("the README's ratio to Ansible is the measured one, rounded down to a multiple of 5", async () => {
+it("the README's ratio to Ansible is the measured one", async () => {
   const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8')
   const samples = findRun(await loadAllResults(), 'native-roles')?.main.samples
   const ratio = medianSeconds(samples?.ansible) / medianSeconds(samples?.['andamio-installed'])
-  expect(readme.match(/\d+ times as fast/g)).toEqual([`${5 * Math.floor(ratio / 5)} times as fast`])
+  expect(readme.match(/[\d.]+ times as fast/g)).toEqual([`${ratio.toFixed(1)} times as fast`])
 })
 
 const cellOf = (cell: string, rest: Partial<ScenarioResult> = {}): ScenarioResult => ({

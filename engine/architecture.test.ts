@@ -197,7 +197,7 @@ describe('the source tree', () => {
 
   it('documents every package', async () => {
     const { dependencies, devDependencies } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8'))
-    const text = await readFile(join(root, 'docs/dependencies.md'), 'utf8')
+    const text = await readFile(join(root, 'DEPENDENCIES.md'), 'utf8')
     const rows = [...text.matchAll(/^\| `([^`]+)` \|(?:[^|]+\|){3}$/gm)].map(([, name = '']) => name)
     expect(rows.sort()).toEqual(Object.keys({ ...dependencies, ...devDependencies }).sort())
   })

@@ -14,4 +14,4 @@ groups:
 vars:
   control-plane: { ignorePreflightErrors: [NumCPU] }
   file-manager: { variant: advanced2 }
-  cluster: { installed: true } # `verify cluster` and `demo cluster`: docs/systems/cluster.md
+  cluster: { installed: true } # `verify cluster` and `demo cluster`: docs/guides/practice.md#the-cluster-itself

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
-# The lab of raft.yaml on containers of Docker or Podman; more about these in docker.yaml and docs/guides/docker.md.
+# The lab of raft.yaml on containers of Docker or Podman; more about these in docker.yaml and docs/guides/providers.md#docker.
 #   npx andamio up --inventory raft-docker
 lab: raft-docker
 provider: docker

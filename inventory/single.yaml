@@ -10,4 +10,4 @@ groups:
   cluster: { children: [control-plane, workers] }
 vars:
   file-manager: { variant: advanced2 }
-  cluster: { installed: true } # `verify cluster` and `demo cluster`: docs/systems/cluster.md
+  cluster: { installed: true } # `verify cluster` and `demo cluster`: docs/guides/practice.md#the-cluster-itself

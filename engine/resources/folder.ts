@@ -34,7 +34,7 @@ export interface FolderOptions extends PreserveOption, FollowOption {
    */
   readonly prune?: boolean
   /**
-   * Paths or [patterns](roles.md#folders) within the folder that `prune` leaves alone, such as `uploads`. A file that the
+   * Paths or [patterns](../guides/roles.md#folders) within the folder that `prune` leaves alone, such as `uploads`. A file that the
    * local folder has too is still uploaded, with a warning.
    */
   readonly keep?: readonly string[]

@@ -198,7 +198,12 @@ class Rollout {
     this.#rejectedSince ??= performance.now()
     if (performance.now() - this.#rejectedSince < rejectedSeconds * 1000) return
     const evidence = others.map(({ declared, status }) => `${declared.id}: ${status.why}`)
-    throw failure(first.declared, first.status.why, evidence, 'Correct it with the help of docs/guides/gateway-api.md.')
+    throw failure(
+      first.declared,
+      first.status.why,
+      evidence,
+      'Correct it with the help of docs/systems/platform.md#gateway-api.',
+    )
   }
 
   #checkPaused(declared: Declared, { why }: Status, pods: readonly Pod[]): void {

@@ -124,8 +124,8 @@ test('accepts a valid inventory, and the one that comes with the project', async
 })
 
 test('the manual names the required vCPU quota, and the highest cost of CPU credits', async () => {
-  const [own, guide, reference] = await Promise.all(
-    ['inventory/ec2.yaml', 'docs/guides/ec2.md', 'docs/reference/ec2.md'].map(path =>
+  const [own, guide] = await Promise.all(
+    ['inventory/ec2.yaml', 'docs/guides/ec2.md'].map(path =>
       readFile(new URL(`../../${path}`, import.meta.url), 'utf8'),
     ),
   )
@@ -134,9 +134,7 @@ test('the manual names the required vCPU quota, and the highest cost of CPU cred
   expect(types.filter(type => !/^t3\.(micro|small|medium|large)$/.test(type))).toEqual([])
   const processors = types.length * 2
   expect(guide).toContain(`have ${processors} vCPUs`)
-  expect(reference).toMatch(
-    new RegExp(`${processors} of the default lab at most ${(processors * 0.05).toFixed(2)} USD`),
-  )
+  expect(guide).toMatch(new RegExp(`${processors} of the default lab at most ${(processors * 0.05).toFixed(2)} USD`))
 })
 
 test('accepts regions of all AWS partitions, zones of all kinds, and all x86-64 types that the SDK knows', async () => {

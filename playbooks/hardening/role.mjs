@@ -1,5 +1,5 @@
 // @ts-check
-// A role as users write them: an inventory names it under `roles:`, as docs/guides/production.md shows. A copy in your
+// A role as users write them: an inventory names it under `roles:`, as docs/guides/control-plane.md#the-production-report shows. A copy in your
 // project imports from the package andamio.
 import { defineRole, resources } from '../lib/index.mjs'
 

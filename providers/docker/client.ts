@@ -84,7 +84,7 @@ const common = {
       next:
         'The image is built from debian:12 and Debian packages, which must be reachable. ' +
         'Behind a proxy, set it in ~/.docker/config.json; ' +
-        'or use an existing image: docker: { image: ... } (docs/guides/docker.md).',
+        'or use an existing image: docker: { image: ... } (docs/guides/providers.md#docker).',
     },
   ],
 } as const

@@ -47,9 +47,7 @@ test('types have the prices of AWS', () => {
 
 test('every type that the project names has its price, and the table its date', async () => {
   const texts = await Promise.all(
-    ['inventory/ec2.yaml', 'docs/guides/ec2.md', 'docs/reference/ec2.md', 'providers/ec2/validate.ts', 'README.md'].map(
-      projectFile,
-    ),
+    ['inventory/ec2.yaml', 'docs/guides/ec2.md', 'providers/ec2/validate.ts', 'README.md'].map(projectFile),
   )
   const named = new Set(
     texts.flatMap(text => text.match(/\b[a-z]+\d[a-z-]*\.(?:nano|micro|small|medium|\d*x?large)\b/g) ?? []),

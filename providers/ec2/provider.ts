@@ -101,4 +101,4 @@ function createImagePredictor(
 /** Explains why unknown entries in a plan are harmless. */
 const unknownImageNotice =
   'No host with this image was set up yet, so some entries are unknown until a host exists. ' +
-  'The first up records them. From then on --check knows them (docs/guides/check.md, "Hosts that do not exist yet").'
+  'The first up records them. From then on --check knows them (docs/reference/output.md#plans, "Hosts that do not exist yet").'

@@ -13,7 +13,7 @@ interface Workflow {
 }
 
 it('the workflow of the guide builds changed images once, and commits their names', async () => {
-  const guide = await readFile(new URL('../../docs/systems/gitops.md', import.meta.url), 'utf8')
+  const guide = await readFile(new URL('../../docs/systems/platform.md', import.meta.url), 'utf8')
   const [, text = ''] = /```yaml\n(name: Images\n.*?)```/s.exec(guide) ?? []
   const script = (parse(text) as Workflow).jobs.publish.steps.flatMap(({ run }) => run ?? []).join('\n')
   const folder = writeFolder()

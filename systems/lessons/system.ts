@@ -17,7 +17,7 @@ export default defineSystem({
           needs: { workers: 1, storage: true },
           shows: 'The demo tries each lesson in a namespace of its own.',
           next: (_, commandFor) =>
-            `\`${commandFor('kubectl')} -n lessons get all\` for the lessons of docs/systems/lessons.md`,
+            `\`${commandFor('kubectl')} -n lessons get all\` for the lessons of docs/guides/practice.md#lessons`,
         }
       : undefined,
   checks,

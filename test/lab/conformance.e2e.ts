@@ -1,6 +1,6 @@
 /**
  * Upstream's conformance suite, on a local lab with no route out of the machine. Needs root and the mirror; takes over
- * an hour, in parts whose results add up. docs/reference/conformance.md explains the options.
+ * an hour, in parts whose results add up. test/support/conformance/README.md explains the options.
  * npm run e2e -- conformance [--results FOLDER] [--minutes N] [--inventory NAME] [--only REGEX] [--retry] [--procs N]
  */
 

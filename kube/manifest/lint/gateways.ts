@@ -178,7 +178,7 @@ const findUnsupported = (declared: Declared): readonly Finding[] =>
         declared,
         path,
         message: `${showRef(declared.ref)} has \`${at}${values ? `: ${value}` : ''}\`, which Traefik ${effect}`,
-        next: `${isFatal ? 'Remove it, or' : 'If the app depends on that,'} add another controller as an app: docs/guides/gateway-api.md`,
+        next: `${isFatal ? 'Remove it, or' : 'If the app depends on that,'} add another controller as an app: docs/systems/platform.md#gateway-api`,
         severity: errorIf(isFatal),
       })),
   )

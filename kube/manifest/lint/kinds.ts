@@ -103,11 +103,12 @@ function adviseOnOperators(
 ): string {
   const groups = [...new Set(kinds.filter(({ kind }) => !externalSecretKind.test(kind)).map(groupOf))]
   const additions = groups.map(group => {
-    if (group === gatewayGroup) return 'Add the CRDs and a controller of your own as apps: docs/guides/gateway-api.md'
+    if (group === gatewayGroup)
+      return 'Add the CRDs and a controller of your own as apps: docs/systems/platform.md#gateway-api'
     const [name, repository, file] = operators[group] ?? []
     return name
       ? `Add under apps: \`${name}: { manifests: https://github.com/${repository}/releases/download/VERSION/${file} }\``
-      : `Add the operator of ${group} as an app, from its URL or chart: docs/guides/operators.md`
+      : `Add the operator of ${group} as an app, from its URL or chart: docs/guides/apps.md#operators`
   })
   if (!app) return additions.join('\n') || 'Add the operator as an app.'
   const lost = dependentFindings.map(({ missing: [kind, name] = [], declared }) =>

@@ -167,7 +167,7 @@ export const machineChecks: readonly Check[] = [
 async function expectNetwork(findProblem: () => Promise<string | undefined>): Promise<void> {
   const problem = process.env.ANDAMIO_NO_REGISTRY_CHECK ? undefined : await findProblem()
   const next =
-    'Connect this machine, or set HTTPS_PROXY (docs/guides/network.md). Offline, import a mirror archive (docs/guides/mirror.md).'
+    'Connect this machine, or set HTTPS_PROXY (docs/guides/network.md). Offline, import a mirror archive (docs/guides/local.md#the-mirror).'
   expect(problem === undefined, `the lab has yet to be built, which needs the network (${problem})`, next)
 }
 

@@ -52,7 +52,7 @@ async function findFullDisks(run: Run, host: string): Promise<readonly Cause[]> 
 async function adviseOnRegistry({ lab, stateFolder }: Run, host: string): Promise<string> {
   if (!lab.groups.get(labRegistry.group)?.includes(host)) return ''
   const { length } = Object.values((await readBuildLog(stateFolder)).backups).filter(tags => tags.length > 0)
-  const pinned = length > 0 ? `, except those of ${counted(length, 'backup')} (docs/guides/backup.md#old-builds)` : ''
+  const pinned = length > 0 ? `, except those of ${counted(length, 'backup')} (docs/guides/images.md#old-builds)` : ''
   const growth = lab.provider === 'local' ? `. For more room, increase "disk" for ${host} in the inventory` : ''
   return `. Do not delete the registry's files: up removes unused builds${pinned}${growth}`
 }

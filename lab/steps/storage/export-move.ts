@@ -68,9 +68,9 @@ export async function refuseEmptyExport(run: Run): Promise<void> {
     next: [
       "To keep using these files, put the storage host and nfs-server's path back in the inventory.",
       run.found.get(host)?.is === 'running'
-        ? `To move, first copy them to ${host}:${path} (docs/guides/backup.md). To start without them: ${touch}`
+        ? `To move, first copy them to ${host}:${path} (docs/troubleshooting.md#move-the-nfs-export). To start without them: ${touch}`
         : `To move the files, restore those settings too, keep ${host} in the inventory, and run up to start it. ` +
-          'Then copy them (docs/guides/backup.md).',
+          'Then copy them (docs/troubleshooting.md#move-the-nfs-export).',
     ].join('\n'),
   })
 }

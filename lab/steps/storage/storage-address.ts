@@ -147,7 +147,7 @@ async function findMoveBlocker(run: Run, host: string, move: Move): Promise<Prob
   if (unreachable) return { message: `${unreachable} does not answer, and may have their files`, next: up }
   const otherExporter = others.find((_, index) => exports[index]?.split('\n').includes(path))
   if (otherExporter)
-    return { message: `${otherExporter} exports ${path} too`, next: 'See docs/guides/backup.md#move-the-nfs-export' }
+    return { message: `${otherExporter} exports ${path} too`, next: 'See docs/troubleshooting.md#move-the-nfs-export' }
   const lacks = (what: string, script: string): Problem => ({
     message: `${host} lacks ${what}`,
     next: `Put the files there, or start without them: ${commandFor(run.lab, 'exec', host, '--', script)} && ${up}`,

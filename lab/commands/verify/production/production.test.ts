@@ -252,7 +252,7 @@ test('all values together meet every line but that of the volumes, and `up --che
 test('the guide lists every line, and says which of them the default lab meets', async () => {
   const read = (path: string) => readFile(new URL(`../../../../${path}`, import.meta.url), 'utf8')
   const failing = unmet(await stateOf(parse(await read('inventory/local.yaml'))))
-  const rows = (await read('docs/guides/production.md')).matchAll(/^\| `([\w-]+)` \| (yes|no) \|/gm)
+  const rows = (await read('systems/checks.md')).matchAll(/^\| `([\w-]+)` \| (yes|no) \|/gm)
   expect([...rows].map(([, id, isMet]) => [id, isMet])).toEqual(
     requirements.map(({ id }) => [id, failing.includes(id) ? 'no' : 'yes']),
   )
