@@ -7,7 +7,7 @@ import { suiteNeeds } from '../testing/needs.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
 import type { Connection } from './connection.ts'
 import { type ExecEntry, openExecLog } from './exec-log.ts'
-import { connectLocal } from './local.ts'
+import { connectLocal } from './testing/local.ts'
 import { sendEntries } from './upload.ts'
 
 suiteNeeds('root')

@@ -3,8 +3,8 @@ import { describe, expect, test, vi } from 'vitest'
 import { needs } from '../testing/needs.ts'
 import type { Connection } from './connection.ts'
 import { unreachable } from './failures.ts'
-import { connectLocal } from './local.ts'
 import { connectWithReconnect, ReadOnlyConnection } from './reconnect.ts'
+import { connectLocal } from './testing/local.ts'
 import { type Entry, ScriptedConnection } from './testing/scripted-connection.ts'
 
 const lost = unreachable('cp', 'the connection broke')

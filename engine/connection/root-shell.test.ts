@@ -4,9 +4,9 @@ import { afterEach, describe, expect, test, vi } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useEmptyFolder } from '../testing/scratch.ts'
 import type { ExecResult } from './connection.ts'
-import { startLocalCommand } from './local.ts'
 import { RootShell, RootShells, rootShellCommand } from './root-shell.ts'
 import { type RunningCommand, superviseCommand, withTimeLimit } from './running-command.ts'
+import { startLocalCommand } from './testing/local.ts'
 
 suiteNeeds('linux')
 

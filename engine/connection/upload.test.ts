@@ -6,7 +6,7 @@ import { writeProgram } from '../testing/files.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useSharedFolder } from '../testing/scratch.ts'
 import type { Connection, ExecOptions, UploadDirectory, UploadFile } from './connection.ts'
-import { connectLocal } from './local.ts'
+import { connectLocal } from './testing/local.ts'
 import { countFittingEntries, sendEntries, upload } from './upload.ts'
 
 suiteNeeds('root')

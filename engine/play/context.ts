@@ -136,3 +136,7 @@ export const adviseUp = ({ lab, heldBy }: Pick<RunCore, 'lab' | 'heldBy'>, text:
 /** Whether any host of the lab exists, or may exist. */
 export const hasHosts = ({ found }: Pick<HostSessions, 'found'>): boolean =>
   [...found.values()].some(({ is }) => is !== 'absent')
+
+/** Whether all hosts of the inventory exist, and none runs. */
+export const isLabStopped = (lab: Pick<LabHosts, 'hosts'>, found: HostSessions['found']): boolean =>
+  lab.hosts.every(({ name }) => found.get(name)?.is === 'stopped')

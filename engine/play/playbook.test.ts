@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { connectLocal } from '../connection/local.ts'
+import { connectLocal } from '../connection/testing/local.ts'
 import { AndamioError } from '../errors.ts'
 import type { Event } from '../report/events.ts'
 import { absent, type Resource } from '../resource/resource.ts'

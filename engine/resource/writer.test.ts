@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
-import { connectLocal } from '../connection/local.ts'
+import { connectLocal } from '../connection/testing/local.ts'
 import { sendEntries } from '../connection/upload.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useSharedFolder } from '../testing/scratch.ts'

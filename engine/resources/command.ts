@@ -50,10 +50,6 @@ interface Common {
 export type CommandOptions = Common &
   (
     | {
-        /** Path that the command creates, not a pattern; if it exists, the command does not run. What a failed command has left there stops the run. */
-        readonly creates: string
-      }
-    | {
         /** Read-only fragment that exits 0 if the command need not run, and 1 if it must; anything else is unknown. */
         readonly done: string
         /** Why neither a path nor another resource can show whether the command must run. */
@@ -72,6 +68,11 @@ export type CommandOptions = Common &
     | {
         /** It runs every time, like a dump or a smoke test. `--check` lists it, and `drift` does not. */
         readonly always: true
+      }
+    // Last, because the compiler recommends the last form for a command that has none.
+    | {
+        /** Path that the command creates, not a pattern; if it exists, the command does not run. What a failed command has left there stops the run. */
+        readonly creates: string
       }
   )
 

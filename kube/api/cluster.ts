@@ -16,7 +16,7 @@ import { ClusterWriter } from './writer.ts'
 export const controlPlaneGroup = 'control-plane'
 
 /** The first control plane that runs. */
-export function pickControlPlane({ lab, found }: Run): string {
+export function pickControlPlane({ lab, hosts: { found } }: Run): string {
   const hosts = lab.groups.get(controlPlaneGroup) ?? []
   return hosts.find(host => found.get(host)?.is === 'running') ?? hosts[0] ?? ''
 }

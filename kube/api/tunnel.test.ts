@@ -57,7 +57,7 @@ beforeEach(async () => {
   })
   await bindPort(server)
   run = runBehind([endpoint(wire.port)])
-  await run.find()
+  await run.hosts.find()
 })
 afterEach(async () => {
   await run.close()
@@ -133,7 +133,7 @@ test("reports a write's wait under the name of its host", async () => {
 
 test('without a jump host the API is reached directly', async () => {
   run = runBehind([])
-  await run.find()
+  await run.hosts.find()
   expect(await run.ports.isDirect('cp', (server.address() as AddressInfo).port)).toBe(true)
 })
 

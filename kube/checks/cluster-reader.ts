@@ -10,14 +10,14 @@ import type { ClusterWriter, ConditionResult } from '../api/writer.ts'
 
 /** Read access to the cluster; the check fails if there is none. */
 export async function clusterOf(run: Run): Promise<ClusterReader> {
-  const session = await run.api(cluster)
+  const session = await run.hosts.api(cluster)
   expect(session.is === 'present', session.is === 'unknown' ? session.why : 'there is no cluster')
   return session.state.reader
 }
 
 /** The cluster, with write access; needs the lab's lock. */
 export async function writerOf(run: Run): Promise<ClusterWriter> {
-  const session = await run.api(cluster)
+  const session = await run.hosts.api(cluster)
   expect(session.is === 'present', session.is === 'unknown' ? session.why : 'there is no cluster')
   return session.state.writerFor(cluster.name)
 }

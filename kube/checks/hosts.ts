@@ -25,8 +25,8 @@ export function skipWithoutSpareWorker(run: Run, check: Check): Check {
 export async function stopHost(run: Run, host: string, command = 'systemctl poweroff --force'): Promise<void> {
   await runAndDisconnect(run, host, command)
   await until(run, `${host} to stop`, stopSeconds, async () => {
-    await run.find()
-    const state = run.found.get(host)?.is
+    await run.hosts.find()
+    const state = run.hosts.found.get(host)?.is
     return state === 'stopped' ? true : `${host} is ${state ?? 'unknown'}`
   })
 }
@@ -36,7 +36,7 @@ export async function startHosts(run: Run): Promise<void> {
   try {
     await hosts().perform(run)
   } finally {
-    if (run.signal.aborted) run.remind(`A check has stopped a host. ${adviseUp(run, 'Start it')}`)
+    if (run.signal.aborted) run.ending.remind(`A check has stopped a host. ${adviseUp(run, 'Start it')}`)
   }
 }
 
@@ -110,6 +110,6 @@ async function readBootInfos(run: Run, names: readonly string[]): Promise<Readon
 
 /** Runs a command that ends the connection. */
 async function runAndDisconnect(run: Run, host: string, command: string): Promise<void> {
-  const { connection } = await run.session(host)
+  const { connection } = await run.hosts.session(host)
   await connection.exec('sh -s', { stdin: `${command}\n`, timeoutSeconds: 30 }).catch(() => undefined)
 }

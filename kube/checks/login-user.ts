@@ -7,7 +7,7 @@ const userPath = '/usr/local/bin:/usr/bin:/bin'
 
 /** Output of a read-only command as the host's login user would type it, without sudo. Undefined if it fails. */
 export async function readAsLoginUser(run: Run, host: string, command: string): Promise<string | undefined> {
-  const found = run.found.get(host)
+  const found = run.hosts.found.get(host)
   if (found?.is !== 'running') return undefined
   const { user } = found.endpoint
   const script = user === 'root' ? command : asUser(user, `PATH=${userPath}\n${command}`)

@@ -89,7 +89,7 @@ export class Namespace {
     const [container] = pod.status.containerStatuses ?? []
     const id = container?.containerID?.replace('containerd://', '')
     expect(pod.spec.nodeName !== undefined && id !== undefined, `${name} does not run`)
-    const { connection } = await run.session(pod.spec.nodeName)
+    const { connection } = await run.hosts.session(pod.spec.nodeName)
     const stdin = `ctr --namespace k8s.io task kill --signal SIGKILL ${quote(id)}`
     const { code, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds: 60, signal: run.signal })
     expect(code === 0, `${name} was not killed: ${stderr.trim()}`)

@@ -37,7 +37,7 @@ export const nodesAndPods: Check = {
 /** The current boot of each host, read in parallel. Fails with the reason if a host does not answer. */
 async function readBootInfos(run: Run): Promise<ReadonlyMap<string, BootInfo>> {
   const reads = run.lab.hosts.map(async ({ name }) => {
-    await run.session(name)
+    await run.hosts.session(name)
     const answer = await run.reach().readOn(name, bootScript)
     return [name, parseBootInfo(expectPresent(answer, `The boot id of ${name}`))] as const
   })

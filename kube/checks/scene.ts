@@ -44,7 +44,7 @@ export const kubectl = (run: Run, args: string): Promise<string> =>
 
 /** Runs a kubectl command that may change something, such as `exec`, on the control plane. Quotes each argument. */
 export async function runKubectl(run: Run, args: readonly string[], timeoutSeconds = 120): Promise<string> {
-  const { connection } = await run.session(pickControlPlane(run))
+  const { connection } = await run.hosts.session(pickControlPlane(run))
   const stdin = kubectlScript(args.map(quote).join(' '))
   const { code, stdout, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds, signal: run.signal })
   if (code === 0) return stdout.toString().trim()

@@ -59,7 +59,9 @@ async function runOnAll(
   scriptOf: (name: HostComponent['name']) => string,
 ) {
   const results = await Promise.allSettled(
-    parts.map(async ({ host, name }) => (await run.hostWriter(host)).run(scriptOf(name), { what: `${verb} ${name}` })),
+    parts.map(async ({ host, name }) =>
+      (await run.hosts.writer(host)).run(scriptOf(name), { what: `${verb} ${name}` }),
+    ),
   )
   for (const result of results) if (result.status === 'rejected') throw result.reason
 }
@@ -114,7 +116,7 @@ export async function whyUnhealthy(
   const timeout = withTimeout(run.signal, limitSeconds * 1000)
   const { protocol, port, pathname: path } = new URL(healthUrls[name])
   try {
-    const { connection } = await run.session(host)
+    const { connection } = await run.hosts.session(host)
     const socket = await unlessAborted(timeout, connection.forward(loopback, Number(port)), late => late.destroy())
     // SSH has authenticated the host, nothing secret is sent, and the controllers sign their own certificates.
     const createConnection = () => (protocol === 'https:' ? connect({ socket, rejectUnauthorized: false }) : socket)

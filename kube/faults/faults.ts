@@ -54,7 +54,7 @@ interface Handler<F> {
 }
 
 const runOnHost = async (run: Run, host: string, what: string, script: string) =>
-  (await run.hostWriter(host)).run(script, { what })
+  (await run.hosts.writer(host)).run(script, { what })
 
 async function testOnHost(run: Run, host: string, condition: string): Promise<boolean> {
   const answer = await run.reach().readOn(host, `if ${condition}; then echo yes; fi`)
@@ -107,7 +107,7 @@ async function setField(run: Run, { ref, path }: FieldFault, value: Json): Promi
 async function findStaleMirrorPods(run: Run): Promise<string | undefined> {
   const where = { namespace: 'kube-system', labelSelector: 'tier=control-plane' }
   const pods = await (await clusterOf(run)).list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, where)
-  const stale = run.hostsIn(controlPlaneGroup).map(async host => {
+  const stale = run.hosts.inGroup(controlPlaneGroup).map(async host => {
     const answer = await run.reach().readOn(host, 'ls /run/containerd/io.containerd.runtime.v2.task/k8s.io')
     const running = expectPresent(answer, `The containers of ${host}`).split('\n')
     const isCurrent = ({ status }: Pod): boolean =>
@@ -123,7 +123,7 @@ async function findStaleMirrorPods(run: Run): Promise<string | undefined> {
 
 async function untilComponentWorks(run: Run, part: HostComponent, limitSeconds: number): Promise<void> {
   // API servers take a while to reconnect to etcd.
-  const hosts = part.name === 'etcd' ? run.hostsIn(controlPlaneGroup) : []
+  const hosts = part.name === 'etcd' ? run.hosts.inGroup(controlPlaneGroup) : []
   await untilHealthy(run, [part, ...hosts.map(host => ({ host, name: 'kube-apiserver' as const }))], limitSeconds)
   if (!isUnit(part.name))
     await until(
@@ -148,7 +148,8 @@ const handlers: { readonly [K in Fault['kind']]: Handler<Extract<Fault, { kind: 
     },
     async undo(run, fault) {
       const { ref, original, managedFields } = fault
-      if (!(await setField(run, fault, original))) run.remind(`${showRef(ref)} was deleted; up creates it again.`)
+      if (!(await setField(run, fault, original)))
+        run.ending.remind(`${showRef(ref)} was deleted; up creates it again.`)
       else if (managedFields) await (await writerOf(run)).patch(ref, { metadata: { managedFields } })
     },
     recover: (run, { ref }, limitSeconds) =>
@@ -188,18 +189,18 @@ const handlers: { readonly [K in Fault['kind']]: Handler<Extract<Fault, { kind: 
     change: () => ({ attribute: 'power', before: 'on', after: 'off' }),
     async inject(run, { host }) {
       await runOnHost(run, host, 'sync', 'sync')
-      const { connection } = await run.session(host)
+      const { connection } = await run.hosts.session(host)
       // The connection ends with the host.
       await connection
         .exec('sh -s', { stdin: 'systemctl poweroff --force\n', timeoutSeconds: 30 })
         .catch(() => undefined)
       await until(run, 'the fault to take effect', powerOffLimitSeconds, async () => {
-        await run.find()
-        return run.found.get(host)?.is === 'stopped' ? true : 'not yet'
+        await run.hosts.find()
+        return run.hosts.found.get(host)?.is === 'stopped' ? true : 'not yet'
       })
     },
-    remains: async (run, { host }) => run.found.get(host)?.is !== 'running',
-    undo: async (run, { host }) => run.found.get(host)?.is === 'stopped' && startHosts(run),
+    remains: async (run, { host }) => run.hosts.found.get(host)?.is !== 'running',
+    undo: async (run, { host }) => run.hosts.found.get(host)?.is === 'stopped' && startHosts(run),
     recover: waitUntilLabReady,
   },
   'no-forwarding': {
@@ -231,7 +232,7 @@ async function forAll<T>(faults: readonly Fault[], work: (fault: Fault) => Promi
 
 /** Skips the faults of hosts that no longer exist. */
 const onExistingHosts = (run: Run, faults: readonly Fault[]): readonly Fault[] =>
-  faults.filter(fault => !('host' in fault) || (run.found.get(fault.host)?.is ?? 'absent') !== 'absent')
+  faults.filter(fault => !('host' in fault) || (run.hosts.found.get(fault.host)?.is ?? 'absent') !== 'absent')
 
 export const injectFaults = (run: Run, faults: readonly Fault[]) =>
   forAll(faults, fault => handlerOf(fault).inject(run, fault))

@@ -61,7 +61,7 @@ export const findBackgroundForward = async (run: Run): Promise<Listening | undef
 
 /** Leaves it running if nothing that it has read at its start has changed. Throws the daemon's own error. */
 export async function startBackgroundForward(run: Run, ports: readonly string[]): Promise<Listening> {
-  const hosts = [...run.found.values()].map(
+  const hosts = [...run.hosts.found.values()].map(
     found => found.is === 'running' && [found.address, found.endpoint.address, found.endpoint.port],
   )
   const ca = (await loadExistingCa(run.stateFolder))?.certificate
@@ -100,7 +100,7 @@ export const pauseForward = (): Step =>
   defineStep({
     title: 'Stop forwarding ports',
     async perform(run: Run): Promise<void> {
-      if (!run.options.check && !run.isPartial) await stopDaemon(daemonId(run))
+      if (!run.options.check && !run.hosts.isPartial) await stopDaemon(daemonId(run))
     },
   })
 
@@ -109,17 +109,19 @@ export const resumeForward = (): Step =>
   defineStep({
     title: 'Forward ports again',
     async perform(run: Run): Promise<void> {
-      if (run.options.check || run.isPartial || !existsSync(portsFile(run))) return
+      if (run.options.check || run.hosts.isPartial || !existsSync(portsFile(run))) return
       let ports: readonly string[] = []
       try {
         ports = readJson<string[]>(portsFile(run)) ?? []
         const { taken, awaitsApi } = await startBackgroundForward(run, ports)
-        for (const forward of taken) run.remind(describeTaken(run, forward))
-        if (awaitsApi) run.remind(describeMissingApi(run))
+        for (const forward of taken) run.ending.remind(describeTaken(run, forward))
+        if (awaitsApi) run.ending.remind(describeMissingApi(run))
       } catch (error) {
         run.signal.throwIfAborted()
         const [again, giveUp] = [forwardCommand(run, ports), commandFor(run.lab, 'forward', '--stop')]
-        run.remind(`No port is forwarded: ${failureOf(error).message}. To try again: ${again}\nTo give up: ${giveUp}`)
+        run.ending.remind(
+          `No port is forwarded: ${failureOf(error).message}. To try again: ${again}\nTo give up: ${giveUp}`,
+        )
       }
     },
   })

@@ -20,11 +20,11 @@ export const serviceName = ({ metadata }: KubeObject): string => `${metadata.nam
 
 /** The Services of all namespaces; none without a cluster. */
 export async function listServices(run: Run): Promise<readonly Service[]> {
-  const session = await run.api(cluster)
+  const session = await run.hosts.api(cluster)
   return session.is === 'present' ? session.state.reader.list<Service>({ apiVersion: 'v1', kind: 'Service' }) : []
 }
 
-export const isRunning = ({ found }: Run, host: string): boolean => found.get(host)?.is === 'running'
+export const isRunning = ({ hosts: { found } }: Run, host: string): boolean => found.get(host)?.is === 'running'
 
 const preferRunning = (run: Run, hosts: readonly string[]): string =>
   hosts.find(host => isRunning(run, host)) ?? hosts[0] ?? pickControlPlane(run)

@@ -123,7 +123,7 @@ function overcommitIfNeeded(run: Run, objects: readonly AnyObject[], certainShor
   const message =
     `The pods ${certainShortage ? 'request' : 'may request'} more memory than the workers have: ${shortage.cause}. ` +
     'They will be scheduled all the same, and killed if their worker runs out of memory'
-  if (!hasHosts(run)) run.emit(toNotice(lab.file, message, shortage.next ?? ''))
+  if (!hasHosts(run.hosts)) run.emit(toNotice(lab.file, message, shortage.next ?? ''))
   return true
 }
 
@@ -157,7 +157,7 @@ export function reportFindings(
     )
 
   const first = step('Check the manifests against the inventory', async run => {
-    isNew = !hasHosts(run)
+    isNew = !hasHosts(run.hosts)
     const certainShortage = findResourceShortage(run.lab, objects)
     const isOvercommitted = overcommitIfNeeded(run, objects, certainShortage)
     const shortage = isNew
@@ -194,7 +194,7 @@ async function confirmWithCluster(
   findings: readonly Finding[],
   images: readonly AppImageUse[],
 ): Promise<readonly Finding[]> {
-  const session = await run.api(cluster).catch(() => undefined)
+  const session = await run.hosts.api(cluster).catch(() => undefined)
   if (session?.is === 'absent') return [...(await findUnavailableImages(run, images)), ...findings]
   // The next step reports a cluster that does not answer.
   if (session?.is !== 'present') return findings.map(downgradeUnconfirmed)

@@ -72,7 +72,7 @@ export async function findUnavailableImages(
   const outside = selectExternalImages(run, uses)
   if (outside.length === 0) return []
   if (run.lab.source === 'upstream') await findPlatform(run)
-  const access = readAccess(run.view(run.hostsIn('cluster')[0] ?? sharedTarget))
+  const access = readAccess(run.view(run.hosts.inGroup('cluster')[0] ?? sharedTarget))
   const lacking = await selectMissing(run, outside, reader)
   const queried = isAirGapped(run.lab) ? lacking.filter(use => registryOf(use.reference) in access.registries) : lacking
   const results = await queryRegistries(run, queried, access)
@@ -111,7 +111,7 @@ export function findLocalhostImages(
       valuesAt(pod, `containers.ports.${fieldAt(pod, ['hostNetwork']) ? 'containerPort' : 'hostPort'}`),
     ),
   ]
-  const { registries } = readAccess(run.view(run.hostsIn('cluster')[0] ?? sharedTarget))
+  const { registries } = readAccess(run.view(run.hosts.inGroup('cluster')[0] ?? sharedTarget))
   const loaded = listLoadedNames(stateFolder)
   return local.flatMap((use): Finding | [] => {
     const { declared, path, written, reference } = use

@@ -18,7 +18,7 @@ async function find(
     provider: { ...strictProvider({}), architecture: async host => architectures[host] },
     emit: event => event.type === 'notice' && warnings.push(event.text),
   })
-  run.found = new Map(names.map(name => [name, { is }]))
+  run.hosts.found = new Map(names.map(name => [name, { is }]))
   await findPlatform(run)
   return [platformOf(run.view('cp')), ...warnings]
 }

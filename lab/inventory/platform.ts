@@ -49,13 +49,13 @@ export async function findPlatform(run: Run): Promise<void> {
     const text = `Images are built for ${platform}, and do not run on nodes of another architecture (${cause}).`
     run.emit({ type: 'notice', level: 'warning', text })
   }
-  run.setFact(platformFact, platform)
+  run.facts.set(platformFact, platform)
 }
 
 /** If this run includes no node, uses the other hosts instead. */
 async function platformsOfNodes(run: Run): Promise<ReadonlyMap<string, string>> {
-  const nodes = run.hostsIn('cluster')
-  const entries = (nodes.length > 0 ? nodes : run.hostsIn('all')).map(async host => {
+  const nodes = run.hosts.inGroup('cluster')
+  const entries = (nodes.length > 0 ? nodes : run.hosts.inGroup('all')).map(async host => {
     // The host's own plays report why it or its provider cannot be reached.
     const architecture = await architectureOf(run, host).catch(() => undefined)
     return architecture === undefined ? [] : [[host, platformFor(architecture)] as const]
@@ -69,15 +69,15 @@ const loginMs = 15_000
 async function architectureOf(run: Run, host: string): Promise<string | undefined> {
   if (run.lab.provider === 'local') return 'x86_64'
   if (run.provider.architecture) return run.provider.architecture(host)
-  if (run.found.get(host)?.is !== 'running')
+  if (run.hosts.found.get(host)?.is !== 'running')
     return ['multipass', 'vagrant'].includes(run.lab.provider) ? machine() : undefined
-  const facts = run.session(host).then(session => session.facts)
+  const facts = run.hosts.session(host).then(session => session.facts)
   return (await unlessAborted(AbortSignal.timeout(loginMs), facts, () => undefined)).arch
 }
 
 /** Whether a cluster may already run on hosts of both architectures. Such a cluster is still accepted. */
 async function hasMixedCluster(run: Run, platforms: ReadonlyMap<string, string>): Promise<boolean> {
-  const existing = [...platforms].filter(([host]) => run.found.get(host)?.is !== 'absent')
+  const existing = [...platforms].filter(([host]) => run.hosts.found.get(host)?.is !== 'absent')
   const [controlPlane] = run.lab.groups.get(controlPlaneGroup) ?? []
   if (controlPlane === undefined || new Set(existing.map(([, platform]) => platform)).size < 2) return false
   const answer = await run.reach().readOn(controlPlane, '[ ! -e /etc/kubernetes/admin.conf ] || echo exists')

@@ -1,26 +1,19 @@
 import { expect, it } from 'vitest'
-import {
-  conclude,
-  offerRecovery,
-  reportBlocker,
-  resolveWarning,
-  suggest,
-  summarize,
-  warnAtEnd,
-} from '../../engine/play/ending/closing.ts'
+import { Ending } from '../../engine/play/ending/ending.ts'
 import type { Emit, HostLoss } from '../../engine/report/events.ts'
 import { prettyReporter } from '../../engine/report/pretty.ts'
 import { RunBuilder } from '../../engine/report/samples/run-builder.ts'
 import { Sink } from '../../engine/report/samples/sink.ts'
 import { emptyCount } from '../../engine/report/tally.ts'
 
-type Steps = (run: { emit: Emit }) => void
+type Steps = (run: { emit: Emit; ending: Ending }) => void
 
 /** The lines after the first one, at 80 columns. */
 function report(steps: Steps, { exit = 0, changed = 1, recap = false } = {}): readonly string[] {
   const run = new RunBuilder()
   run.emit({ type: 'run.start', playbook: 'up', lab: 'l', inventory: 'i', check: exit === 3, hosts: ['cp'] })
-  steps({ emit: event => run.emit(event) })
+  const emit: Emit = event => run.emit(event)
+  steps({ emit, ending: new Ending({ emit }) })
   const hosts = { cp: { ...emptyCount(), ok: 1, changed } }
   const failure = exit === 70 && { failure: { code: 'c', message: 'etcd has no data.' } }
   run.emit({ type: 'run.end', exit, seconds: 12, roundTrips: 1, memoryBytes: 1, hosts, ...failure })
@@ -37,15 +30,15 @@ it.each([
   [{ exit: 70 }, 'Failed (exit 70): etcd has no data (12 s)'],
   [{ exit: 130 }, 'Interrupted: up has not finished; so far 1 changed, 1 ok (12 s)'],
 ])('the last line keeps its first words, and has the outcome only after a success: %j', (end, line) => {
-  expect(report(run => conclude(run, 'it runs'), end).at(-1)).toBe(line)
+  expect(report(run => run.ending.conclude('it runs'), end).at(-1)).toBe(line)
 })
 
 it('orders entries by rank, replaces those of the same key, and prints three commands', () => {
   const lines = report(run => {
-    summarize(run, 'price', '1 USD', 1)
-    summarize(run, 'hosts', 'none')
-    summarize(run, 'hosts', 'cp')
-    for (const rank of [4, 1, 3, 1, 2]) suggest(run, `do ${rank}`, 'now', rank)
+    run.ending.summarize('price', '1 USD', 1)
+    run.ending.summarize('hosts', 'none')
+    run.ending.summarize('hosts', 'cp')
+    for (const rank of [4, 1, 3, 1, 2]) run.ending.suggest(`do ${rank}`, 'now', rank)
   })
   expect(lines.slice(0, -1)).toEqual([
     '  hosts  cp',
@@ -59,24 +52,27 @@ it('orders entries by rank, replaces those of the same key, and prints three com
 
 it('never breaks a command', () => {
   const command = `andamio restore '${'Prácticas de redes/'.repeat(5)}lab.tar.age'`
-  expect(report(run => suggest(run, command, 'to go back')).slice(1, 3)).toEqual(['  to go back:', `    ${command}`])
+  expect(report(run => run.ending.suggest(command, 'to go back')).slice(1, 3)).toEqual([
+    '  to go back:',
+    `    ${command}`,
+  ])
 })
 
 it('does not repeat a warning whose cause the run has repaired', () => {
   const lines = report(run => {
-    warnAtEnd(run, 'parts', 'parts.json is damaged.')
-    warnAtEnd(run, 'disk', 'The disk is nearly full.')
-    resolveWarning(run, 'parts', 'parts.json is restored.')
+    run.ending.warn('parts.json is damaged.', { key: 'parts' })
+    run.ending.warn('The disk is nearly full.', { key: 'disk' })
+    run.ending.resolveWarning('parts', 'parts.json is restored.')
   })
   expect(lines.slice(1, -1)).toEqual(['  ! The disk is nearly full.'])
 })
 
 it('ends a blocked plan with what blocks it first, and does not suggest applying it', () => {
   const steps: Steps = run => {
-    reportBlocker(run, { code: 'b', message: 'No keys', cause: 'offline' })
-    reportBlocker(run, { code: 'a', message: 'vagrant is not installed', next: 'Install it.' }, -1)
-    suggest(run, 'andamio up', 'to apply this plan')
-    conclude(run, 'up would build the lab')
+    run.ending.reportBlocker({ code: 'b', message: 'No keys', cause: 'offline' })
+    run.ending.reportBlocker({ code: 'a', message: 'vagrant is not installed', next: 'Install it.' }, -1)
+    run.ending.suggest('andamio up', 'to apply this plan')
+    run.ending.conclude('up would build the lab')
   }
   expect(report(steps, { exit: 3 }).slice(1)).toEqual([
     '  x vagrant is not installed',
@@ -88,8 +84,8 @@ it('ends a blocked plan with what blocks it first, and does not suggest applying
 
 it('offers the way back after a failure, in place of the next commands', () => {
   const steps: Steps = run => {
-    suggest(run, 'andamio status', 'to look')
-    offerRecovery(run, 'andamio checkpoint revert monday', 'newest')
+    run.ending.suggest('andamio status', 'to look')
+    run.ending.offerRecovery('andamio checkpoint revert monday', 'newest')
   }
   expect(report(steps, { exit: 70 }).filter(line => line.includes('andamio '))).toEqual([
     '  newest:  andamio checkpoint revert monday',

@@ -26,8 +26,8 @@ const listedKinds = new Set(['machine-setting', 'vagrant-box', 'docker-image'])
 /** Folds bundled roles on new hosts, and bundled systems on a new cluster. Call it before any host is created. */
 export function foldNewParts(run: Run): FoldRule {
   const { name: provider } = run.provider
-  const newHosts = new Set([...run.found].flatMap(([host, { is }]) => (is === 'absent' ? host : [])))
-  const isNewLab = !hasHosts(run)
+  const newHosts = new Set([...run.hosts.found].flatMap(([host, { is }]) => (is === 'absent' ? host : [])))
+  const isNewLab = !hasHosts(run.hosts)
   const view = run.view(cluster.name)
 
   function foldOfProvider(target: string, { kind, probe }: AnyResource): ReturnType<FoldRule> {

@@ -38,6 +38,6 @@ test.each<[string, Found[], string]>([
     if (polls.length === 0) watchdog.stop()
     return new Map([...found, ['cp', polls.shift() ?? running]])
   }
-  const run = { found, provider: { ...strictProvider({}), find }, takesPart: () => true }
+  const run = { hosts: { found, takesPart: () => true }, provider: { ...strictProvider({}), find } }
   expect(await watchdog.watch(run, 0.001)).toBeUndefined()
 })

@@ -271,6 +271,13 @@ interface AppEntry {
   readonly requires?: readonly string[] | undefined;
   readonly secrets?: Readonly<Record<string, DataEntry>> | undefined;
   readonly configMaps?: Readonly<Record<string, DataEntry>> | undefined;
+  /**
+   * Literal texts of an earlier cluster, each with what takes its place: `storage`, `public`, `host/NAME`,
+   * `service/NAME`, `text/TEXT`, or `keep`.
+   */
+  readonly replace?: Readonly<Record<string, string>> | undefined;
+  /** Pushes the built images, or the listed ones, under the names that the manifests give them. */
+  readonly publish?: boolean | readonly string[] | undefined;
   /** Objects to leave out, as `Kind` or `Kind/name`. */
   readonly omit?: readonly string[] | undefined;
   /** The controller that the app's Ingress objects are written for. */
@@ -397,15 +404,28 @@ interface UploadDirectory {
   /** `root:root` or `10001:10001`. */
   readonly owner: string;
 }
+/** Content that is read while it is sent. */
+interface UploadSource {
+  readonly size: number;
+  /** Hexadecimal. */
+  readonly sha256: string;
+  /** Throws if the content no longer has that size and checksum, at the latest after its last chunk. */
+  read(): Iterable<Uint8Array>;
+}
 /** A file with its whole content. Its directory must exist. */
 interface UploadFile extends UploadDirectory {
-  readonly content: string | Uint8Array;
+  readonly content: string | Uint8Array | UploadSource;
   /** The path that the file is renamed to after validation. Default: `path`. */
   readonly destination?: string;
   /** Adds the file to the host's list of `secretFiles`. */
   readonly isSecret?: true;
 }
-type UploadEntry = UploadFile | UploadDirectory;
+/** A new symbolic link. Only the upload of a tree creates links. */
+interface UploadLink {
+  readonly path: string;
+  readonly target: string;
+}
+type UploadEntry = UploadFile | UploadDirectory | UploadLink;
 /** Lets `apply` act on one host. */
 type HostWriter = any;
 /** Read once per run and host, in one script. */
@@ -629,6 +649,8 @@ interface Declaration {
   readonly creates?: string;
   /** It keeps the previous version of its path as `PATH~`. */
   readonly hasBackup?: true;
+  /** The path of the `folder` that it is part of. Its parts are uploaded together, and reported as one line. */
+  readonly folder?: string;
   /** Whether it removes this path, unless it knows of a resource that declares it. */
   prunes?(path: string): boolean;
   /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */
@@ -726,6 +748,8 @@ interface TextPart {
   readonly before: string | null | HostProbe<TextState>;
   /** Desired text. Neither a secret nor the text that it replaces is ever shown. */
   readonly after: Eventual<string | Uint8Array | Secret>;
+  /** The size of a desired text that is too large to show. `after` is then empty. */
+  readonly size?: number;
 }
 /** A text, or why it cannot be shown: `binary`, `too large (1.2 MB)`. */
 type TextState = {
@@ -758,7 +782,8 @@ interface RoleView {
     hostsOf(group: string): readonly string[]; /** The first host of a group that `--limit` has not left out, for something that only one host must do. */
     firstSelected(group: string): string | undefined; /** Address that the lab's hosts use among themselves. Throws for an unknown host. */
     addressOf(host: string): Late<string>; /** Address for clients outside the hosts' network. In a cloud: the public IP, which changes at each start. */
-    publicAddressOf(host: string): Late<string>;
+    publicAddressOf(host: string): Late<string>; /** Address at which a client on this machine reaches the host's ports: 127.0.0.1 if they need `forward`. */
+    clientAddressOf(host: string): Late<string>;
     /**
      * A fact by its name: `facts of HOST`, `os of HOST`, `addresses of HOST`, or one that an earlier step provides.
      * Throws for a name that no step provides.
@@ -937,7 +962,7 @@ interface Phases {
   surveyLab(): readonly Step[];
   /** Performs these plays in order, with further control planes, external etcd and upgrades between them. */
   buildCluster(plays: ClusterPlays): Step;
-  /** Updates the kubeconfig and loaded images, removes old builds and retired hosts, and creates credentials. */
+  /** Publishes images, updates the kubeconfig and loaded images, removes old builds and retired hosts, and creates credentials. */
   retireHosts(): readonly Step[];
   /** Applies the inventory's own roles, checks the control plane, and waits until the lab serves requests. */
   finish(): readonly Step[];
@@ -1033,6 +1058,7 @@ interface LocalOptions {
   readonly timeoutSeconds?: number;
 }
 type Work = ($: Shell) => unknown;
+/** What a local step does, and how to find out whether that is needed. */
 declare function local(title: string, options: LocalOptions, work: Work): Step;
 /** Trusted shell text that is inserted unquoted. */
 declare class Raw {
@@ -1121,7 +1147,8 @@ type PackageState = {
    * installation of a desired package would remove this one.
    */
   readonly status: string; /** It was installed as a dependency, so autoremove may remove it. */
-  readonly automatic?: true;
+  readonly automatic?: true; /** The role that wants another version also declares its hold. */
+  readonly heldByRole?: true;
 };
 /** By name; without packages that are not installed or have only configuration left. */
 type PackagesState = {
@@ -1161,9 +1188,9 @@ interface AptPackagesOptions {
   readonly id?: string;
 }
 /**
- * Packages that are installed together, without recommended ones. Never changes held packages, and never removes
- * others. A package that was installed as a dependency is marked as manually installed, so that autoremove leaves it.
- * `aptUpgrade` keeps packages at their latest versions.
+ * Packages that are installed together, without recommended ones. Never removes others. A held package changes only to
+ * a declared version, and only if the same role has its `aptHold`. A package that was installed as a dependency is
+ * marked as manually installed, so that autoremove leaves it. `aptUpgrade` keeps packages at their latest versions.
  */
 declare function aptPackages(packages: readonly (string | AptPackage)[], {
   starts,
@@ -1338,7 +1365,11 @@ interface AuthorizedKeysOptions {
 type AuthorizedKeysState = {
   /** The file's content, decoded as Latin-1 because comments may have any encoding. */readonly text: string; /** The path that is written. */
   readonly path: string; /** Null if root has fewer rights there than the user, as on NFS. */
-  readonly file: PathState | null;
+  readonly file: PathState | null; /** The keys in authorized_keys2, which sshd reads too by default. Absent if there are none. */
+  readonly second?: readonly {
+    readonly line: number;
+    readonly key: string;
+  }[];
 };
 /**
  * SSH keys that may log in as a user. A key is identified by its fingerprint: its options and comment are updated in
@@ -1349,7 +1380,7 @@ declare function authorizedKeys({
   keys,
   exclusive
 }: AuthorizedKeysOptions): Resource<AuthorizedKeysState>;
-/** Removes SSH keys of a user, whatever their options and comments. */
+/** Removes SSH keys of a user, whatever their options and comments. One in `authorized_keys2` gets a warning. */
 declare function authorizedKeysAbsent(options: Omit<AuthorizedKeysOptions, 'exclusive'>): Resource<AuthorizedKeysState>;
 /** Resources, or lists of them such as the result of `folder()`. */
 type Refs = readonly (Ref | Refs | false | undefined)[];
@@ -1375,8 +1406,6 @@ interface Common {
   readonly alters?: Refs;
 }
 type CommandOptions = Common & ({
-  /** Path that the command creates, not a pattern; if it exists, the command does not run. What a failed command has left there stops the run. */readonly creates: string;
-} | {
   /** Read-only fragment that exits 0 if the command need not run, and 1 if it must; anything else is unknown. */readonly done: string; /** Why neither a path nor another resource can show whether the command must run. */
   readonly reason: string;
 } | {
@@ -1386,6 +1415,8 @@ type CommandOptions = Common & ({
   readonly want: Eventual<string | number | Secret>;
 } | {
   /** It runs every time, like a dump or a smoke test. `--check` lists it, and `drift` does not. */readonly always: true;
+} | {
+  /** Path that the command creates, not a pattern; if it exists, the command does not run. What a failed command has left there stops the run. */readonly creates: string;
 });
 type CommandState = string | {
   readonly [key: string]: string;
@@ -1715,14 +1746,15 @@ type FirewallState = {
   readonly file: PathState | null; /** The kernel's rules. */
   readonly live: 'as stored' | 'different' | null;
   readonly atBoot: boolean; /** The SSH connection of this run. */
-  readonly connection: Inbound | null;
+  readonly connection: Inbound | null; /** Another firewall that filters incoming traffic: `ufw`, `firewalld`, or an nftables table. Absent if there is none. */
+  readonly other?: string;
 };
 /**
  * Drops incoming traffic that no rule allows, now and at boot. Replies, loopback, ICMP and DHCP always pass. The rules of
  * all of a host's `roles:`, or of a playbook's play, are joined, and refused if they would lock out this SSH connection.
  * They are an nftables table of their own, so the host needs the package nftables; other tables stay, and forwarded
  * traffic, such as to the published ports of containers, is not filtered. On a node, allow the other nodes and the pod
- * network.
+ * network. A port must pass every firewall, so an active ufw or firewalld gets a warning.
  */
 declare function firewall({
   allow,
@@ -1730,7 +1762,7 @@ declare function firewall({
 }: FirewallOptions): Resource<FirewallState>;
 /** Removes the rules of `firewall`, now and at boot. */
 declare function firewallAbsent(): Resource<FirewallState>;
-interface FolderOptions extends PreserveOption {
+interface FolderOptions extends PreserveOption, FollowOption {
   /** Path on the host. */
   readonly path: string;
   /** The local folder: `new URL('./site/', import.meta.url)`, or a path relative to the working directory. */
@@ -1757,7 +1789,7 @@ interface FolderOptions extends PreserveOption {
 }
 /**
  * Copies a local folder with its content, as a list of resources: `...folder({ path, from })`. Other files in the
- * host's directory stay, unless `prune` is set. Each file is in memory while it is sent: use `download` for large ones.
+ * host's directory stay, unless `prune` is set. `follow` applies to `path` itself, not to links within it.
  */
 declare function folder({
   prune,
@@ -1806,9 +1838,18 @@ type HostsEntry = {
 declare function hostsEntries(entries: Eventual<readonly HostsEntry[]>): Resource<PathState>;
 type ModulesState = {
   /** The given modules that are loaded or built into the kernel. */readonly loaded: readonly string[];
-  readonly file: PathState | null;
+  readonly file: PathState | null; /** Lines of modprobe.d(5) that keep a module from loading at boot. Absent if there are none. */
+  readonly blocked?: readonly BlockingLine[];
 };
-/** Modules that are loaded now, and at boot through /etc/modules-load.d/NAME.conf. Built-in modules count as loaded. */
+/** `always`: the line also stops `modprobe`, which ignores a blacklist. */
+type BlockingLine = LinePlace & {
+  readonly module: string;
+  readonly always: boolean;
+};
+/**
+ * Modules that are loaded now, and at boot through /etc/modules-load.d/NAME.conf. Built-in modules count as loaded. A
+ * module that /etc/modprobe.d blacklists gets a warning.
+ */
 declare function kernelModules(modules: readonly string[], {
   name
 }: {
@@ -1830,29 +1871,47 @@ type UnitState = {
   readonly mounted: Mounted | null;
 };
 interface MountOptions {
-  /** `/dev/sdb1`, `10.0.0.5:/srv/share`, or a path with `type: 'none', options: ['bind']`. */
+  /**
+   * `/dev/sdb1`, `UUID=...`, `LABEL=...`, `10.0.0.5:/srv/share`, or a path with `type: 'none', options: ['bind']`.
+   */
   readonly what: Eventual<string>;
+  /** An absolute path without a backslash. */
   readonly where: string;
   readonly type: string;
   readonly options?: readonly string[];
 }
+/** `isManaged`: a role of the host declares fstab, and may remove the line later. */
+type FstabLine = LinePlace & {
+  readonly source: string;
+  readonly atBoot: boolean;
+  readonly isManaged: boolean;
+};
+/** `fstab` has the lines for this mount point, if there are any. */
+type MountState = UnitState & {
+  readonly fstab?: readonly FstabLine[];
+};
+/** Returns the unit name that systemd requires for a mount: `/mnt/nfs-share` is `mnt-nfs\x2dshare.mount`. */
 /**
  * A file system that is mounted now and at boot by its own mount unit, because fstab belongs to the installer and would
- * have to be edited in place. A change of any setting remounts it.
+ * have to be edited in place. A change of any setting remounts it. A line of fstab with another source for the same
+ * path stays, and gets a warning.
  */
 declare function mount({
   what,
   where,
   type,
   options
-}: MountOptions): Resource<UnitState>;
-/** Removes the mount, now and at boot. Fails if it is in use. */
-declare function mountAbsent(where: string): Resource<UnitState>;
+}: MountOptions): Resource<MountState>;
+/**
+ * Removes the mount, now and at boot, also one that was made by hand. Fails if it is in use. It is refused while a line
+ * of fstab mounts it at boot, unless a role edits that file.
+ */
+declare function mountAbsent(where: string): Resource<MountState>;
 /** Treatment of clients that are not declared (any more). */
 type OtherClients = /** They lose access at once. */'removed' /** They keep access, because they are still working. */ | 'kept' /** An earlier play of this run kept their access; now they lose it. */ | 'kept until now';
 interface NfsExportOptions {
   readonly path: string;
-  /** Addresses or networks; no other client may mount it. */
+  /** Addresses, networks, names, `*.lan`, `@netgroup`, or `*` for everyone; no other client may mount it. */
   readonly to: Eventual<readonly string[]>;
   /** As in exports(5): `rw`, `sync`, `all_squash` ... */
   readonly options: readonly string[];
@@ -1862,11 +1921,14 @@ interface NfsExportOptions {
 type ExportState = {
   /** The kernel's exports: the options of each client, sorted by client. */readonly exported: Readonly<Record<string, readonly string[]>>;
   readonly file: PathState | null; /** Another directory that the file exports: /srv/a-b and /srv/a/b get the same file name. */
-  readonly otherPath?: string;
+  readonly otherPath?: string; /** Lines of other files that export the same directory. Absent if there are none. */
+  readonly elsewhere?: readonly LinePlace[];
 };
 /**
  * A directory served over NFS, with its own file in /etc/exports.d and `exportfs -ra`, which does not disturb clients
- * that stay. A client that is removed from the list is refused at once, even if it has the directory mounted.
+ * that stay. A client that is removed from the list is refused at once, even if it has the directory mounted. To give
+ * clients different options, declare the path once for each list, in the same play. It is refused if /etc/exports or
+ * another file exports the same path.
  */
 declare function nfsExport({
   path,
@@ -1874,7 +1936,7 @@ declare function nfsExport({
   options,
   others
 }: NfsExportOptions): Resource<ExportState>;
-/** Stops exporting; the directory stays. */
+/** Stops exporting; the directory stays. It is refused if /etc/exports or another file exports it. */
 declare function nfsExportAbsent(path: string): Resource<ExportState>;
 /** `content` is a SHA-256; `mode` octal. */
 type FileState = {
@@ -2044,7 +2106,10 @@ declare function text(strings: TemplateStringsArray, ...parts: readonly Eventual
 interface SystemdUnitOptions {
   /** `nfs-server` or `nfs-server.service`; an instance of a template, such as `getty@tty2`. */
   readonly name: string;
-  /** Starts at boot. Unchanged if undefined; a unit that cannot be enabled counts as enabled. */
+  /**
+   * Starts at boot. Unchanged if undefined; a unit that cannot be enabled counts as enabled. A `unitFile` without an
+   * `[Install]` section gets a warning.
+   */
   readonly enabled?: boolean;
   /** Runs now. Unchanged if undefined. */
   readonly running?: boolean;
@@ -2067,7 +2132,8 @@ interface SystemdUnitOptions {
 declare const unitRef: (name: string) => Ref;
 /**
  * A systemd unit: its state at boot, its current state, and whether it has read the current version of its files. A
- * restart follows from that state, not from an event.
+ * restart follows from that state, not from an event. If its unit file or a drop-in has changed, systemd reads them
+ * again, also for a unit that does not run.
  */
 declare function systemdUnit(options: SystemdUnitOptions): Resource<UnitState>;
 /** Removes a unit file in /etc/systemd/system and stops the unit. A unit of a package is not changed. */
@@ -2279,8 +2345,9 @@ declare const needRunningHosts: () => Step;
  * meanwhile, as does the lease request for the push.
  */
 declare const buildAhead: () => Step;
-/** Tries every address of the apps, and prints the best one of each; with `--verbose`, all. */
+/** Prints the best address of each app; with `--verbose`, all. Only HTTP addresses get a request. */
 declare const appAddresses: () => Step;
+declare const publishImages: () => Step;
 /** None of these steps needs the API, which may be down on purpose. */
 declare const prepareForKubeadm: (ownRoles: OwnRoles) => readonly Step[];
 /** Stores `protect:` with the lab. An inventory without the key changes nothing: it may be the wrong one. */
@@ -2326,6 +2393,8 @@ declare function requestUpdate({
   plan,
   values
 }: Options): Step;
+/** For `up --app`, which plays no role on the storage host. */
+declare const prepareAppVolumes: () => Step;
 /** A control plane that keeps running evicts the pods of a stopped node. Asks or warns, also in a protected lab. */
 declare const askToStopNodes: () => Step;
 /** For `status`: a user's role that cannot be loaded fails only its own step, so the other roles are still checked. */
@@ -2334,7 +2403,7 @@ declare function deferLoadErrors(given: OwnRoles): {
   readonly phases: Phases;
 };
 declare namespace internal {
-  export { appAddresses, askToRetire, askToSpend, askToStopNodes, buildAhead, credentials, deferLoadErrors, forgetLab, imageBuilder, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, noClients, noHosts, noSupply, offerSetup, pauseForward, prepareForKubeadm, prepareRegistry, remindOfDefects, remindOfDrill, removeOldBuilds, requestUpdate, restorePhases, retire, stopHosts, storeProtection, uninstall, updateTerminals, whatNow };
+  export { appAddresses, askToRetire, askToSpend, askToStopNodes, buildAhead, credentials, deferLoadErrors, forgetLab, imageBuilder, mirror, needCluster, needNoRestore, needPlatform, needRunningHosts, noClients, noHosts, noSupply, offerSetup, pauseForward, prepareAppVolumes, prepareForKubeadm, prepareRegistry, publishImages, remindOfDefects, remindOfDrill, removeOldBuilds, requestUpdate, restorePhases, retire, stopHosts, storeProtection, uninstall, updateTerminals, whatNow };
 }
 interface BackupOptions {
   /** Default: a new file in `$XDG_DATA_HOME/andamio/backups`. */

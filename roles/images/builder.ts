@@ -55,7 +55,7 @@ async function build(run: Run, image: ImageContext, to: Destination, target: str
   const work = () =>
     withProgress(run.emit, `${image.name} on ${host}`, onStep => buildOnHost({ on, memoryMiB, onStep }, image, to))
   // Builds queue behind the host's plays, so that they do not slow kubeadm down. A play on that host need not queue.
-  await (host === target ? work() : run.inTurn(host, work))
+  await (host === target ? work() : run.hosts.inTurn(host, work))
 }
 
 export interface Candidate extends Pick<InventoryHost, 'name' | 'groups' | 'size'> {
@@ -63,9 +63,9 @@ export interface Candidate extends Pick<InventoryHost, 'name' | 'groups' | 'size
 }
 
 function candidatesOf(run: Run): Promise<readonly Candidate[]> {
-  const names = run.hostsIn(run.lab.groups.get(builderGroup)?.length ? builderGroup : 'all')
-  const hosts = run.lab.hosts.filter(({ name }) => names.includes(name) && run.found.get(name)?.is === 'running')
-  return Promise.all(hosts.map(async host => ({ ...host, facts: await (await run.session(host.name)).facts })))
+  const names = run.hosts.inGroup(run.lab.groups.get(builderGroup)?.length ? builderGroup : 'all')
+  const hosts = run.lab.hosts.filter(({ name }) => names.includes(name) && run.hosts.found.get(name)?.is === 'running')
+  return Promise.all(hosts.map(async host => ({ ...host, facts: await (await run.hosts.session(host.name)).facts })))
 }
 
 /** The first releases whose buildah has cache mounts. */
@@ -99,7 +99,7 @@ function spareMiB({ groups, size, facts }: Candidate): number {
 }
 
 async function writerOn(run: Run, host: string): Promise<HostWriter> {
-  const { connection, facts } = await run.session(host)
+  const { connection, facts } = await run.hosts.session(host)
   return new HostWriterOverSsh({
     connection,
     facts: await facts,

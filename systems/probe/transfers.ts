@@ -74,14 +74,14 @@ async function withFileCleanup(run: Run, name: string, work: () => Promise<strin
   try {
     return await work()
   } finally {
-    const [storage] = run.hostsIn('storage')
+    const [storage] = run.hosts.inGroup('storage')
     if (storage !== undefined) {
       const script = sh`rm -f -- ${`${storagePathOf(run.view(cluster.name), storage)}/${name}`}`
       // A failure here must not hide the result of the check.
-      await run
-        .hostWriter(storage)
+      await run.hosts
+        .writer(storage)
         .then(on => on.run(script, { what: `remove ${name}` }))
-        .catch(() => run.remind(`${name} could not be removed from the NFS export.`))
+        .catch(() => run.ending.remind(`${name} could not be removed from the NFS export.`))
     }
   }
 }

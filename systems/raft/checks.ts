@@ -41,7 +41,7 @@ export const checks = ({ vars: { replicas } }: Lab): readonly Check[] => [
   {
     id: 'S2-B2',
     title: 'The hosts of all nodes and of the registry run',
-    async look({ lab, found, provider }) {
+    async look({ lab, hosts: { found }, provider }) {
       const summary = lab.hosts.map(({ name }) => `${name} ${found.get(name)?.is}`).join(', ')
       expect(
         lab.hosts.every(({ name }) => found.get(name)?.is === 'running'),

@@ -50,7 +50,7 @@ const strategies = (isDemo: boolean): readonly Check[] => {
   /** Runs kubectl for the examples, and returns its output. The check fails if the command does. */
   const kubectl = async (run: Run, args: string): Promise<string> => {
     if (isDemo) showCommand(run, `kubectl -n rollouts ${args}`, pickControlPlane(run))
-    const { connection } = await run.session(pickControlPlane(run))
+    const { connection } = await run.hosts.session(pickControlPlane(run))
     const stdin = kubectlScript(`-n rollouts ${args}`)
     const { code, stdout, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds, signal: run.signal })
     const output = `${stdout}${stderr}`.trim()

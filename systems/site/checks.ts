@@ -157,7 +157,7 @@ const balancerRestarted: Check = {
   title: 'The load balancer restarts while entries are written, and none is lost',
   look: run =>
     whileWriting(run, async () => {
-      const { connection } = await run.session(loadBalancerHostOf(run.view(sharedTarget)) ?? '')
+      const { connection } = await run.hosts.session(loadBalancerHostOf(run.view(sharedTarget)) ?? '')
       const stdin = 'systemctl restart haproxy'
       const { code, stderr } = await connection.exec('sh -s', { stdin, timeoutSeconds: 60 })
       expect(code === 0, `${stdin}: ${stderr}`)

@@ -28,7 +28,7 @@ test('it waits for a stale node and its pod, but neither for a broken pod nor wi
   await report('Pod', 'web', ready('True'))
 
   const run = createRun({ lab: { ...labOf(['cp'], { 'control-plane': ['cp'] }), manualCluster: true } })
-  run.found = new Map([['cp', runningOnLocalhost]])
+  run.hosts.found = new Map([['cp', runningOnLocalhost]])
   const waiting = vi.fn()
   const readOn = async (_: string, script: string) =>
     present(script === bootScript ? `boot ${bootID}` : controlPlane.adminConf)
@@ -48,10 +48,10 @@ test('it waits for a stale node and its pod, but neither for a broken pod nor wi
   await expectWait('Pod default/web')
   await report('Pod', 'web', ready('True'))
   await done
-  expect(run.reminders).toEqual([])
+  expect(run.ending.reminders).toEqual([])
 
   vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 20 * 365 * 86_400_000)
   await awaitWorkingParts(run, working)
-  expect(run.reminders).toEqual([expect.stringContaining('certificates have expired')])
+  expect(run.ending.reminders).toEqual([expect.stringContaining('certificates have expired')])
   await run.close()
 })

@@ -3,8 +3,8 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, afterEach, expect, test, vi } from 'vitest'
-import { connectLocal } from '../../engine/connection/local.ts'
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
+import { connectLocal } from '../../engine/connection/testing/local.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { RunOptions } from '../../engine/play/context.ts'
 import { failureOf, RunStopped } from '../../engine/play/ending/stop.ts'
@@ -89,11 +89,11 @@ async function perform(
       if (event.type === 'resource.end' && event.failure) log.push(event.failure.code)
     },
   })
-  run.api = async () => present({ reader: api, writerFor: () => api } as never)
-  await run.find()
+  run.hosts.api = async () => present({ reader: api, writerFor: () => api } as never)
+  await run.hosts.find()
   await work(run).catch((error: unknown) => error instanceof RunStopped || log.push(failureOf(error).code))
   await run.close()
-  return [...log, ...run.reminders]
+  return [...log, ...run.ending.reminders]
 }
 
 function up(lab: Lab, setting: Setting = {}): Promise<readonly string[]> {
@@ -268,7 +268,7 @@ test('a rollout and a restart name a claim that only its pod still keeps', async
   const named = [expect.stringMatching(/PersistentVolumeClaim default\/data-db-0, which is being deleted/)]
   expect(await up(database({ image: 'db:2' }), { check: true })).toEqual(named)
   const restart = async (run: Run): Promise<void> => {
-    run.setFact(systemsFact, [...systems, ...(database().systems ?? [])])
+    run.facts.set(systemsFact, [...systems, ...(database().systems ?? [])])
     await deletePods('shop').perform(run)
   }
   expect(await perform(restart, { check: true })).toEqual(named)
@@ -409,7 +409,7 @@ test('a restore without volumes names the volumes and the folders that do not ma
     expect.stringMatching(/_newer_pvc-1, which were those of claim shop\/newer/),
   ])
   const plan = (index: ObjectIndex) =>
-    perform(async run => run.consent(await findNewerVolumes(api, volume => !(indexKeyOf(volume) in index))), {
+    perform(async run => run.gate.consent(await findNewerVolumes(api, volume => !(indexKeyOf(volume) in index))), {
       check: true,
     })
   expect(await plan({})).toContainEqual(expect.stringMatching(/claim shop\/kept, .* stay in .*_kept_pvc-1/))

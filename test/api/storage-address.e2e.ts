@@ -2,8 +2,8 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, test, vi } from 'vitest'
-import { connectLocal } from '../../engine/connection/local.ts'
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
+import { connectLocal } from '../../engine/connection/testing/local.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { RunStopped } from '../../engine/play/ending/stop.ts'
 import { playRoles } from '../../engine/play/plays/play-roles.ts'
@@ -72,8 +72,8 @@ async function openRun({
       log.push(event.failure ? `failed: ${JSON.stringify(event.failure)}` : `${event.kind} ${event.id}`)
     },
   })
-  run.api = async () => present({ reader: api, writerFor: () => api } as never)
-  await run.find()
+  run.hosts.api = async () => present({ reader: api, writerFor: () => api } as never)
+  await run.hosts.find()
   const reach = run.reach()
   run.reach = () => ({ ...reach, readOn: (host, script) => reach.readOn(host, standIns + script) })
   return run
@@ -91,7 +91,7 @@ async function up(check = false, hostsStay = false): Promise<readonly string[]> 
     else if (!(error instanceof RunStopped)) throw error
   }
   await run.close()
-  return [...log, ...run.reminders]
+  return [...log, ...run.ending.reminders]
 }
 
 async function status(setting: Parameters<typeof openRun>[0] = {}): Promise<readonly string[]> {

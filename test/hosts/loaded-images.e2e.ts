@@ -70,11 +70,11 @@ async function up({ check = false, selected = ['one', 'two'] } = {}): Promise<re
     connect: (name, { endpoint }) => connectSsh(name, { ...endpoint, user: 'root' }, { retrySeconds: 60 }),
     emit: event => void (event.type === 'resource.end' && event.outcome !== 'ok' && changed.push(event.host)),
   })
-  await run.find()
+  await run.hosts.find()
   await distributeLoadedImages()
     .perform(run)
     .finally(() => run.close())
-  return [...new Set(changed), ...run.reminders]
+  return [...new Set(changed), ...run.ending.reminders]
 }
 
 /** The file `/page` of the node's copy. */

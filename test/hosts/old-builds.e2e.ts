@@ -111,18 +111,20 @@ async function perform(work: (run: Run) => Promise<void>, check = false): Promis
       if (event.kind === 'old-builds') log.push(...event.changes.map(({ attribute }) => attribute))
     },
   })
-  const api = run.api.bind(run)
-  run.api = async target => (target.name === cluster.name ? present({ reader } as never) : api(target))
-  await run.find()
+  const api = run.hosts.api.bind(run.hosts)
+  run.hosts.api = async target => (target.name === cluster.name ? present({ reader } as never) : api(target))
+  await run.hosts.find()
   await work(run).catch(error => log.push(`failed: ${error}`))
   await run.close()
-  return [...log, ...run.reminders]
+  return [...log, ...run.ending.reminders]
 }
 
 async function pushEdit(run: Run): Promise<void> {
   const edit = built.length - 1
   vi.mocked(imageContext).mockReturnValue({ ...probe, name: 'web', tag: tagOf(edit) })
-  run.setFact(builderFact, () => pushImage({ push }, { name: 'web', tag: tagOf(edit) }, imageOf(edit)).then(() => true))
+  run.facts.set(builderFact, () =>
+    pushImage({ push }, { name: 'web', tag: tagOf(edit) }, imageOf(edit)).then(() => true),
+  )
   await prepareRegistry().perform(run)
   await playRoles(run, 'push', 'registry', false, [images])
 }
@@ -276,7 +278,7 @@ step('a restore leaves no record of its push', async () => {
   const { builds } = await readBuildLog(stateFolder)
   built.push(makeImage())
   const log = await perform(run => {
-    run.setFact(fillsExportFact, true)
+    run.facts.set(fillsExportFact, true)
     return up(run)
   })
   expect([log, (await readBuildLog(stateFolder)).builds]).toEqual([[], builds])

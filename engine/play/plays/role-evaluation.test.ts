@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
-import { connectLocal } from '../../connection/local.ts'
+import { connectLocal } from '../../connection/testing/local.ts'
 import type { Found } from '../../provider/provider.ts'
 import type { ResourceEnd } from '../../report/events.ts'
 import { command } from '../../resources/command.ts'

@@ -76,16 +76,13 @@ export function prepareList(run: Run, target: string, wanted: readonly RoleResou
   })
 }
 
-/** In check mode: what would have changed files on this machine by now. Saved plans contain this text. */
-export const findSkippedWriter = (run: Run): string | undefined => run.localFiles.skippedWriter
-
 export const isMissingFile = (error: unknown): boolean =>
   (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT'
 
 function evaluateOnce(run: Run, target: string, roles: readonly AnyRole[]) {
   /** Hosts whose facts a role read before they were known. */
   const missed: { readonly host: string; readonly role: string }[] = []
-  const skipped = findSkippedWriter(run)
+  const skipped = run.localFiles.skippedWriter
   let currentRole: string | undefined
   const view = run.view(target, host => {
     if (currentRole !== undefined) missed.push({ host, role: currentRole })

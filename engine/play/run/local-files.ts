@@ -9,7 +9,7 @@ export class LocalFiles {
   /** In check mode: whether a `fetchFile` may have changed its copy, and in which play. */
   skippedFetch: 'this play' | 'earlier play' | undefined
 
-  /** In check mode: what would have written files that a role may read. */
+  /** In check mode: what would have written files that a role may read. Saved plans contain this text. */
   get skippedWriter(): string | undefined {
     if (this.skippedLocal) return `the local step ${this.skippedLocal}`
     return this.skippedFetch === 'earlier play' ? 'an earlier fetchFile' : undefined

@@ -10,7 +10,7 @@ import type { LabLease } from '../locks/lease.ts'
 import { defineFact } from '../roles/fact.ts'
 import type { FoldRule } from '../roles/folds.ts'
 import type { AnyRole, RoleView } from '../roles/role.ts'
-import { type Aliases, defineAliases } from './aliases.ts'
+import { defineAliases } from './aliases.ts'
 import { Facts } from './facts.ts'
 import { SharedValues } from './host-values.ts'
 import { Hosts } from './hosts.ts'
@@ -23,10 +23,8 @@ import { createRoleView } from './role-view.ts'
 
 export const backupsFact = defineFact<(run: Run) => Backups>('backups')
 
-const WithAliases = class {} as new () => Aliases
-
 /** Holds the parts of one run of a playbook. A step gets all of them; a function takes the part that it uses. */
-export class Run extends WithAliases implements RunCore {
+export class Run implements RunCore {
   readonly options: RunOptions
   readonly lab: LabHosts
   readonly provider: Provider
@@ -61,7 +59,6 @@ export class Run extends WithAliases implements RunCore {
   readonly #warnings = new Set<string>()
 
   constructor(parts: RunDependencies) {
-    super()
     this.options = parts.options
     this.lab = parts.lab
     this.provider = parts.provider

@@ -2,7 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import type { Event, Failure } from '../../report/events.ts'
 import type { Run } from './run.ts'
 
-type WatchedRun = Pick<Run, 'found' | 'provider' | 'takesPart'>
+type WatchedRun = Pick<Run, 'provider'> & { readonly hosts: Pick<Run['hosts'], 'found' | 'takesPart'> }
 
 /**
  * Polls the provider during a wait to see whether the hosts still run. A wait on an API does not notice a dead host,
@@ -44,8 +44,8 @@ export class Watchdog {
 
   async #findDead(run: WatchedRun): Promise<ReadonlyMap<string, string>> {
     const isExpected = (host: string): boolean =>
-      run.found.get(host)?.is === 'running' && run.takesPart(host) && !this.#rebooting.has(host)
-    const expected = [...run.found.keys()].filter(isExpected)
+      run.hosts.found.get(host)?.is === 'running' && run.hosts.takesPart(host) && !this.#rebooting.has(host)
+    const expected = [...run.hosts.found.keys()].filter(isExpected)
     if (this.#waiting.size === 0 || expected.length === 0) return new Map()
     run.provider.refresh?.()
     // If the provider does not respond, no host counts as dead.

@@ -90,7 +90,7 @@ test('a host that has vanished beside others is not answered with a full restore
     create: () => ({ shared: [], hosts: new Map([['worker', []]]) }),
   }
   const run = createRun({ options: { check: true }, lab: labOf(['cp', 'worker']), provider, stateFolder })
-  await run.find()
+  await run.hosts.find()
   await hosts().perform(run)
-  expect(run.reminders).toEqual([expect.stringMatching(/worker.*also replaces the newer data.* --check$/)])
+  expect(run.ending.reminders).toEqual([expect.stringMatching(/worker.*also replaces the newer data.* --check$/)])
 })

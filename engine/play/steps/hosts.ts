@@ -8,7 +8,6 @@ import { formatNameRanges, labelLab } from '../../report/text.ts'
 import type { AnyResource } from '../../resource/resource.ts'
 import { labLayout } from '../../state/layout.ts'
 import { hasHosts } from '../context.ts'
-import { conclude, reportBlocker, suggest } from '../ending/closing.ts'
 import { stopIfFailed } from '../ending/stop.ts'
 import { playList } from '../plays/play-roles.ts'
 import { defineStep, type Step, withPlay } from '../plays/step.ts'
@@ -23,15 +22,15 @@ export function hosts(): Step {
     title: 'Create the hosts',
     plays: ['Create the hosts'],
     async perform(run: Run): Promise<void> {
-      run.earlyExitReminders.push(() => run.provider.billableLeftovers?.())
+      run.ending.remindIfEndedEarly(() => run.provider.billableLeftovers?.())
       if (!run.options.check) await run.provider.preflight()
       const blockers = (await run.provider.findBlockers?.()) ?? []
       if (blockers[0] && !run.options.check) throw new AndamioError(blockers[0])
       // The plan is valid even if this machine cannot apply it, so only warn. A real run meets these before any other.
-      for (const blocker of blockers) reportBlocker(run, blocker, -1)
-      for (const text of (await run.provider.unappliedDifferences?.()) ?? []) run.remind(text)
+      for (const blocker of blockers) run.ending.reportBlocker(blocker, -1)
+      for (const text of (await run.provider.unappliedDifferences?.()) ?? []) run.ending.remind(text)
       const { shared, hosts } = run.provider.create()
-      const hostPlans = filterPlans(hosts, host => run.takesPart(host))
+      const hostPlans = filterPlans(hosts, host => run.hosts.takesPart(host))
       await warnOfVanishedHosts(run, [...hostPlans.keys()])
       await runProviderPlay(run, this.title, [...hostPlans.keys()], async () => {
         await playShared(run, this.title, shared)
@@ -45,17 +44,17 @@ export function hosts(): Step {
 
 /** The host was deleted outside andamio: its known_hosts file remains, which `down` would have removed. */
 export const hasVanished = (run: Run, host: string): boolean =>
-  run.found.get(host)?.is === 'absent' && existsSync(labLayout(run.stateFolder).host(host).knownHosts)
+  run.hosts.found.get(host)?.is === 'absent' && existsSync(labLayout(run.stateFolder).host(host).knownHosts)
 
 /** Warns without asking for consent, because the data is already lost. */
 async function warnOfVanishedHosts(run: Run, hosts: readonly string[]): Promise<void> {
   const vanished = hosts.filter(host => hasVanished(run, host))
   if (vanished.length === 0 || run.gate.isRestoring) return
   const restore = adviseRestore({ ...run.lab, backup: await run.gate.newestBackup() }, 'volumes')
-  const advice = hasHosts(run)
+  const advice = hasHosts(run.hosts)
     ? `A restore also replaces the newer data of the other hosts, so check first what would be lost. ${restore} --check`
     : restore
-  run.remind(
+  run.ending.remind(
     `Hosts from an earlier run are missing: ${vanished.join(', ')}. They start with empty disks. ` +
       `Did they have data? ${advice}`,
   )
@@ -92,13 +91,15 @@ export function stopHosts({ last, isRestart }: { readonly last?: string; readonl
     async perform(run: Run): Promise<void> {
       const { provider, lab } = run
       if (!provider.stop) throw cannotStop(run)
-      run.earlyExitReminders.push(() => provider.billableLeftovers?.())
-      const hostPlans = filterPlans(provider.stop(), host => !run.isPartial || run.takesPart(host))
+      run.ending.remindIfEndedEarly(() => provider.billableLeftovers?.())
+      const hostPlans = filterPlans(provider.stop(), host => !run.hosts.isPartial || run.hosts.takesPart(host))
       const late = new Set(last === undefined ? [] : lab.groups.get(last))
       const batches = [filterPlans(hostPlans, host => !late.has(host)), filterPlans(hostPlans, host => late.has(host))]
       // The watchdog ends a run if a host stops that `found` has as running.
       if (isRestart && !run.options.check)
-        run.found = new Map([...run.found].map(([host, found]) => [host, found.is === 'running' ? stopping : found]))
+        run.hosts.found = new Map(
+          [...run.hosts.found].map(([host, found]) => [host, found.is === 'running' ? stopping : found]),
+        )
       await runProviderPlay(run, title, [...hostPlans.keys()], async () => {
         for (const batch of batches) {
           await playPerHost(run, title, batch)
@@ -113,18 +114,18 @@ export function stopHosts({ last, isRestart }: { readonly last?: string; readonl
 const stopping = { is: 'unknown', why: 'it is shutting down' } as const
 
 function reportStopped(run: Run): void {
-  const { provider, lab, emit, options } = run
+  const { provider, lab, options } = run
   const cost = !options.check && provider.billableLeftovers?.()
-  if (cost) emit({ type: 'notice', level: 'info', ...cost, closing: true })
-  if (!hasHosts(run)) {
-    conclude(run, `the lab "${lab.name}" has no hosts at ${provider.name}; for another lab, give its --inventory`)
+  if (cost) run.ending.note(cost.text, cost)
+  if (!hasHosts(run.hosts)) {
+    run.ending.conclude(`the lab "${lab.name}" has no hosts at ${provider.name}; for another lab, give its --inventory`)
     return
   }
-  const subject = run.isPartial ? formatNameRanges(lab.selected) : `the lab "${lab.name}"`
-  const isPlural = run.isPartial && lab.selected.length > 1
+  const subject = run.hosts.isPartial ? formatNameRanges(lab.selected) : `the lab "${lab.name}"`
+  const isPlural = run.hosts.isPartial && lab.selected.length > 1
   const verb = options.check ? 'would be' : isPlural ? 'are' : 'is'
-  conclude(run, `${subject} ${verb} stopped; ${run.isPartial ? 'the disks are' : 'all data is'} kept`)
-  if (!options.check) suggest(run, commandFor(lab, 'up'), 'to start again')
+  run.ending.conclude(`${subject} ${verb} stopped; ${run.hosts.isPartial ? 'the disks are' : 'all data is'} kept`)
+  if (!options.check) run.ending.suggest(commandFor(lab, 'up'), 'to start again')
 }
 
 const cannotStop = ({ provider, lab }: Run): AndamioError =>
@@ -142,17 +143,17 @@ export function noHosts(): Step {
     title: 'Remove the hosts',
     plays: ['Remove the hosts'],
     async perform(run: Run): Promise<void> {
-      run.earlyExitReminders.push(() => run.provider.billableLeftovers?.())
-      await run.consent(hostsToRemove(run).map(host => diskLoss(host, 'none')))
+      run.ending.remindIfEndedEarly(() => run.provider.billableLeftovers?.())
+      await run.gate.consent(hostsToRemove(run).map(host => diskLoss(host, 'none')))
       const { shared, hosts, last } = run.provider.destroy()
-      const hostPlans = filterPlans(hosts, host => !run.isPartial || run.takesPart(host))
+      const hostPlans = filterPlans(hosts, host => !run.hosts.isPartial || run.hosts.takesPart(host))
       await runProviderPlay(run, this.title, [...hostPlans.keys()], async () => {
         await removePerHost(run, this.title, hostPlans, last)
         stopIfFailed(run)
         // Shared resources are removed only with the last host.
-        if (!run.isPartial) await playShared(run, this.title, shared)
+        if (!run.hosts.isPartial) await playShared(run, this.title, shared)
       })
-      if (!run.options.check && !run.isPartial) await throwIfLeftovers(run)
+      if (!run.options.check && !run.hosts.isPartial) await throwIfLeftovers(run)
     },
   })
 }
@@ -162,7 +163,7 @@ export const diskLoss = (host: string, consent: HostLoss['consent']): HostLoss =
 /** The hosts that `noHosts` removes, without those that are known not to exist. */
 export const hostsToRemove = (run: Run): readonly string[] =>
   [...run.provider.destroy().hosts.keys()].filter(
-    host => (!run.isPartial || run.takesPart(host)) && run.found.get(host)?.is !== 'absent',
+    host => (!run.hosts.isPartial || run.hosts.takesPart(host)) && run.hosts.found.get(host)?.is !== 'absent',
   )
 
 /** Throws `lab-remains` if the provider still finds anything of the lab. */
@@ -198,18 +199,18 @@ export function retiredHosts(run: Run): readonly string[] {
   return [...run.provider.destroy().hosts.keys()].filter(host => !listed.has(host))
 }
 
-/** Runs `work` with the retired hosts included in `run.found`, so that it can connect to them. */
+/** Runs `work` with the retired hosts included in `run.hosts.found`, so that it can connect to them. */
 export async function withRetiredHosts<T>(run: Run, work: () => Promise<T>): Promise<T> {
   const retired = retiredHosts(run)
   if (retired.length === 0) return work()
-  await run.find(retired)
-  return work().finally(() => run.find())
+  await run.hosts.find(retired)
+  return work().finally(() => run.hosts.find())
 }
 
 /** Removes the hosts that are no longer in the inventory. Not for a run under `--limit`. */
 export async function removeRetired(run: Run, title: string): Promise<void> {
   const retired = new Set(retiredHosts(run))
-  await run.consent([...retired].map(host => diskLoss(host, 'yes')))
+  await run.gate.consent([...retired].map(host => diskLoss(host, 'yes')))
   const { hosts, last } = run.provider.destroy()
   const hostPlans = filterPlans(hosts, host => retired.has(host))
   await runProviderPlay(run, title, [...retired], () => removePerHost(run, title, hostPlans, last))
@@ -226,7 +227,7 @@ async function runProviderPlay(
   hosts: readonly string[],
   work: () => Promise<void>,
 ): Promise<void> {
-  await withPlay(run, play, hosts, () => work().then(() => run.find()))
+  await withPlay(run, play, hosts, () => work().then(() => run.hosts.find()))
   stopIfFailed(run)
 }
 
@@ -251,7 +252,7 @@ async function removePerHost(run: Run, play: string, plans: HostPlans, last: rea
     await playPerHost(run, play, stops(true))
   }
   for (const [host, rest] of slicePlans(1).reverse()) {
-    if (!run.failures.has(host)) await playPerHost(run, play, new Map([[host, rest]]))
+    if (!run.results.failures.has(host)) await playPerHost(run, play, new Map([[host, rest]]))
   }
 }
 

@@ -16,7 +16,6 @@ import { expandHome } from '../../state/home.ts'
 import { didYouMean } from '../../suggest.ts'
 import { callerLocation, PlaybookError } from '../ending/playbook-error.ts'
 import { playResources } from '../plays/play.ts'
-import { findSkippedWriter } from '../plays/role-evaluation.ts'
 import { defineStep, type Step } from '../plays/step.ts'
 import type { Run } from '../run/run.ts'
 import { sharedTarget } from './hosts.ts'
@@ -104,8 +103,8 @@ export function localStep(task: LocalTask): Step {
     plays: [title],
     async perform(run) {
       const file = recordFile(task)
-      const hasPendingFiles = findSkippedWriter(run) !== undefined
-      const writer = run.skippedLocal ? `local ${run.skippedLocal}` : findSkippedWriter(run)
+      const hasPendingFiles = run.localFiles.skippedWriter !== undefined
+      const writer = run.localFiles.skippedLocal ? `local ${run.localFiles.skippedLocal}` : run.localFiles.skippedWriter
       let isDone = false
       let hasRun = false
       let warnings: readonly string[] = []
@@ -144,14 +143,14 @@ export function localStep(task: LocalTask): Step {
           const output = await executeAndRecord(task, run)
           hasRun = true
           // It may have added to the results of the steps just before it, as a build adds a cache to node_modules.
-          for (const accept of run.acceptLocalResults) await accept()
+          for (const accept of run.localFiles.acceptLocalResults) await accept()
           return output
         },
       }
       await playResources(run, title, sharedTarget, [{ role: '', resource }])
-      run.acceptLocalResults.push(() => recordResult(file, task))
+      run.localFiles.acceptLocalResults.push(() => recordResult(file, task))
       if (isDone || !run.options.check || (task.always && run.playbook.tells === 'drift')) return
-      run.skippedLocal = title
+      run.localFiles.skippedLocal = title
       run.ahead.discard()
     },
   })

@@ -1,5 +1,5 @@
 import { Ending } from '../ending/ending.ts'
-import { defineAliases } from '../run/aliases.ts'
+import { type Aliases, defineAliases } from '../run/aliases.ts'
 import { LocalFiles } from '../run/local-files.ts'
 import { Results } from '../run/results.ts'
 import type { Run } from '../run/run.ts'
@@ -19,8 +19,8 @@ type Subset<T, Path extends unknown[] = []> = Path['length'] extends 3
             ? T | { readonly [Name in keyof T]?: Subset<T[Name], [...Path, Name]> | undefined }
             : T
 
-/** A test double with only the members that the code under test uses. `createRun` makes a real run. */
-export function partialRun(members: Subset<Run>): Run {
+/** A test double with only the members that the code uses, by their aliases. `createRun` makes a real run. */
+export function partialRun(members: Subset<Run & Aliases>): Run {
   const run = { hosts: {}, facts: {}, gate: {}, results: new Results(), localFiles: new LocalFiles() } as Run
   defineAliases(run)
   return Object.assign(run, { ending: new Ending(run) }, members)

@@ -3,7 +3,6 @@ import { isDeepStrictEqual } from 'node:util'
 import { parseDocument } from 'yaml'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { conclude, suggest } from '../../../engine/play/ending/closing.ts'
 import { playResources } from '../../../engine/play/plays/play.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
@@ -127,14 +126,16 @@ async function save(run: Run, store: CheckpointStore, name: string): Promise<voi
   await playChange(run, 'Save the checkpoint', name, change, async () => {
     await draft?.commit()
     outcome = `The checkpoint ${name} is saved.`
-    run.isRepeatable = false
+    run.ending.isRepeatable = false
   }).finally(() => draft && store.removeDrafts())
   remindOfUnfinished(run, 'checkpoint')
   await start(run, running, working)
-  if (options.check) return conclude(run, `the checkpoint ${name} would take up to ${formatSize(bytes)}`)
-  suggest(run, commandTo(run, 'revert', name), 'to go back to it')
+  if (options.check) return run.ending.conclude(`the checkpoint ${name} would take up to ${formatSize(bytes)}`)
+  run.ending.suggest(commandTo(run, 'revert', name), 'to go back to it')
   const state = running.length === 0 ? 'stopped and saved' : 'saved'
-  conclude(run, `the lab "${lab.name}" is ${state} as the checkpoint ${name}, of ${formatSize(store.measure(name))}`)
+  run.ending.conclude(
+    `the lab "${lab.name}" is ${state} as the checkpoint ${name}, of ${formatSize(store.measure(name))}`,
+  )
 }
 
 const listRunning = (hosts: readonly SavedHost[]): readonly string[] =>
@@ -233,7 +234,7 @@ async function revert(run: Run, store: CheckpointStore, name: string): Promise<v
   } finally {
     if (draft) await store.removeDrafts()
   }
-  if (inventoryChange) run.remind(inventoryChange)
+  if (inventoryChange) run.ending.remind(inventoryChange)
   if (!options.check) remindOfUnfinished(run, 'checkpoint')
   const wasStopped = listRunning(manifest.hosts).length === 0
   const working = wasStopped ? guessWorkingParts(run, starting) : manifest.working
@@ -241,25 +242,26 @@ async function revert(run: Run, store: CheckpointStore, name: string): Promise<v
   const expected = working.filter(part => !inventoryChange || part !== requestsPart)
   await start(run, starting, expected).catch((error: unknown) => {
     if (!wasStopped || !(error instanceof AndamioError) || error.failure.code !== 'lab-not-ready') throw error
-    run.remind(
+    run.ending.remind(
       `The cluster does not work, and perhaps did not before the save: ${error.failure.cause}. ${error.failure.next}`,
     )
   })
-  if (options.check) return conclude(run, `the lab "${lab.name}" would go back to ${saved}`)
-  if (starting.length === 0) suggest(run, commandFor(lab, 'up'), 'to start it, and apply the inventory')
-  else if (expected.length === 0) suggest(run, commandFor(lab, 'status'), 'to see whether its services have started')
-  conclude(run, `the lab "${lab.name}" is ${starting.length === 0 ? 'stopped and ' : ''}back at ${saved}`)
+  if (options.check) return run.ending.conclude(`the lab "${lab.name}" would go back to ${saved}`)
+  if (starting.length === 0) run.ending.suggest(commandFor(lab, 'up'), 'to start it, and apply the inventory')
+  else if (expected.length === 0)
+    run.ending.suggest(commandFor(lab, 'status'), 'to see whether its services have started')
+  run.ending.conclude(`the lab "${lab.name}" is ${starting.length === 0 ? 'stopped and ' : ''}back at ${saved}`)
 }
 
 /** Nobody knows what worked in a lab that was saved stopped. A cluster that `up` has finished probably did. */
 function guessWorkingParts(run: Run, hosts: readonly SavedHost[]): readonly string[] {
-  const nodes = run.hostsIn('cluster').filter(node => hosts.some(({ name }) => name === node))
+  const nodes = run.hosts.inGroup('cluster').filter(node => hosts.some(({ name }) => name === node))
   if (nodes.length === 0 || run.lab.manualCluster || hasWarning(run, 'checkpoint')) return []
   return [...nodes.map(name => `Node ${name}`), requestsPart]
 }
 
 /** Those that ran at the save. A checkpoint of a stopped lab does not stop one that runs now. */
-function chooseHostsToStart({ found }: Run, { hosts }: Manifest): readonly SavedHost[] {
+function chooseHostsToStart({ hosts: { found } }: Run, { hosts }: Manifest): readonly SavedHost[] {
   const running = hosts.filter(({ wasRunning }) => wasRunning)
   const runsNow = [...found.values()].some(({ is }) => is === 'running' || is === 'unknown')
   return running.length === 0 && runsNow ? hosts : running
@@ -300,13 +302,13 @@ async function remove(run: Run, store: CheckpointStore, name: string): Promise<v
   await consent(run, [checkpointLoss(name)], { ignoresBackups: true })
   const change = { attribute: 'size', before: size, after: null }
   await playChange(run, 'Delete the checkpoint', name, change, () => store.delete(name))
-  conclude(run, `the checkpoint ${name}, of ${size}, ${run.options.check ? 'would be' : 'is'} deleted`)
+  run.ending.conclude(`the checkpoint ${name}, of ${size}, ${run.options.check ? 'would be' : 'is'} deleted`)
 }
 
 /** As in a restore, `protect: false` in the inventory lifts the protection at once. */
-async function consent(run: Run, ...question: Parameters<Run['consent']>): Promise<void> {
+async function consent(run: Run, ...question: Parameters<Run['gate']['consent']>): Promise<void> {
   run.gate.storesProtection = true
-  await run.consent(...question)
+  await run.gate.consent(...question)
   await storeProtection().perform(run)
 }
 
@@ -348,7 +350,7 @@ const playChange = (run: Run, title: string, id: string, change: Change, apply: 
 
 function remindIfEndedEarly(run: Run, describeOutcome: () => string): void {
   const advice = `If hosts are stopped, start them: ${commandFor(run.lab, 'up')}`
-  run.earlyExitReminders.push(() => ({ text: `${describeOutcome()} ${advice}` }))
+  run.ending.remindIfEndedEarly(() => ({ text: `${describeOutcome()} ${advice}` }))
 }
 
 const ageOf = (time: string): string => describeAge(Date.now() - Date.parse(time))

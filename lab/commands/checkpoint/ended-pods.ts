@@ -19,7 +19,7 @@ function lossOf(pod: Pod): HostLoss {
 }
 
 async function listPods(run: Run): Promise<readonly Pod[]> {
-  const api = await run.api(cluster)
+  const api = await run.hosts.api(cluster)
   return api.is === 'absent'
     ? []
     : expectPresent(api, 'The cluster').reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' })
@@ -40,7 +40,7 @@ export async function confirmEndedPods(run: Run, restartedHosts: readonly string
   const ended = pods
     .filter(({ spec }) => spec.restartPolicy === 'Never' && restartedHosts.includes(spec.nodeName ?? ''))
     .filter(pod => hasStarted(pod) && !pod.metadata.deletionTimestamp)
-  await run.consent(ended.map(lossOf), {
+  await run.gate.consent(ended.map(lossOf), {
     reason: 'A save restarts the hosts, which ends some pods for good, also in the checkpoint.',
     next: 'Save when they have finished, or copy their files out first with kubectl cp.',
     ignoresProtection: true,

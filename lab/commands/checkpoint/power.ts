@@ -3,7 +3,6 @@ import { rm } from 'node:fs/promises'
 import { AndamioError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { loadExistingCa } from '../../../engine/pki/authority.ts'
-import { reportBlocker } from '../../../engine/play/ending/closing.ts'
 import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
 import { playList } from '../../../engine/play/plays/play-roles.ts'
 import { withPlay } from '../../../engine/play/plays/step.ts'
@@ -45,7 +44,7 @@ export async function powerOff(run: Run): Promise<void> {
   await disconnect(run)
   await play(run, 'Cut the power', [onlyProcesses(run.provider.destroy().hosts)])
   stopIfFailed(run)
-  await run.find()
+  await run.hosts.find()
   if (run.lab.source === 'mirror') await noSupply().perform(run)
 }
 
@@ -53,7 +52,7 @@ async function disconnect(run: Run): Promise<void> {
   if (!run.options.check) await rm(new KubectlSettings(run.lab.name, run.stateFolder).connectionFile, { force: true })
   await pauseForward().perform(run)
   await run.lease?.release()
-  await run.disconnect()
+  await run.hosts.disconnect()
 }
 
 /** Throws, while the lab is still untouched, if this machine could not start these hosts. */
@@ -63,7 +62,7 @@ export async function requireStartable(run: Run, hosts: readonly SavedHost[]): P
   if (!run.options.check) await provider.preflight()
   const [blocker] = (await provider.findBlockers?.()) ?? []
   if (blocker && !run.options.check) throw new AndamioError(blocker)
-  if (blocker) reportBlocker(run, blocker)
+  if (blocker) run.ending.reportBlocker(blocker)
 }
 
 /** Why these hosts could not boot from a state folder: the lab's own, or a checkpoint's. */
@@ -101,9 +100,9 @@ export async function start(run: Run, hosts: readonly SavedHost[], working: read
   await restoreKeptParts(cacheFolder(), stateFolder)
   const plan = (await providerOf(run, hosts)).create()
   await play(run, startTitle, [new Map([[sharedTarget, plan.shared]]), onlyProcesses(plan.hosts)])
-  await run.find(names)
+  await run.hosts.find(names)
   // A host that was saved broken must not keep the others from being usable.
-  const booted = names.filter(host => !run.failures.has(host))
+  const booted = names.filter(host => !run.results.failures.has(host))
   if (parts?.source === 'mirror') await serveMirror(run)
   await play(run, 'Set clocks and resolvers', [new Map(booted.map(host => [host, clockAndResolver(run, host)]))], true)
   try {
@@ -165,7 +164,7 @@ function play(run: Run, title: string, stages: readonly Plans[], isOnHosts = fal
   return withPlay(run, title, hosts, async () => {
     for (const stage of stages) {
       await Promise.all([...stage].map(playTarget))
-      if (run.signal.aborted || run.failures.has(sharedTarget)) stopIfFailed(run)
+      if (run.signal.aborted || run.results.failures.has(sharedTarget)) stopIfFailed(run)
     }
   })
 }

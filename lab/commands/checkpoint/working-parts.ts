@@ -53,7 +53,8 @@ export function judgeObjects({ nodes, pods, workloads, boots }: Observed): Probl
   ])
 }
 
-const readerOf = async (run: Run): Promise<ClusterReader> => expectPresent(await run.api(cluster), 'The cluster').reader
+const readerOf = async (run: Run): Promise<ClusterReader> =>
+  expectPresent(await run.hosts.api(cluster), 'The cluster').reader
 
 async function readProblems(run: Run): Promise<Problems> {
   const reader = await readerOf(run)
@@ -76,7 +77,7 @@ async function findFailedRequest(run: Run): Promise<string | undefined> {
 }
 
 const hasControlPlane = (run: Run): boolean =>
-  run.hostsIn(controlPlaneGroup).some(host => run.found.get(host)?.is === 'running')
+  run.hosts.inGroup(controlPlaneGroup).some(host => run.hosts.found.get(host)?.is === 'running')
 
 const lookupLimitSeconds = 30
 
@@ -125,7 +126,7 @@ const limitSeconds = 600
 export async function awaitWorkingParts(run: Run, working: readonly string[]): Promise<void> {
   if (working.length === 0 || !hasControlPlane(run)) return
   const renewal = run.lab.manualCluster ? 'kubeadm certs renew all' : commandFor(run.lab, 'up')
-  const adviseRenewal = () => run.remind(`The lab's certificates have expired. To renew them: ${renewal}`)
+  const adviseRenewal = () => run.ending.remind(`The lab's certificates have expired. To renew them: ${renewal}`)
   if (await haveCertificatesExpired(run)) return adviseRenewal()
   const onChange = (problem: string) =>
     run.reach().waiting(cluster.name, 'what worked before (Ctrl-C is safe)', limitSeconds, problem)

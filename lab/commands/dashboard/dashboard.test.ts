@@ -24,7 +24,9 @@ test.each([
   run.view = () => viewOf({ host: 'cp', facts: { [systemsFact]: systems }, others })
   run.ports.isDirect = async () => isDirect
   const reader = { get: async () => ({}), createToken }
-  vi.spyOn(run, 'api').mockResolvedValue(present({ reader, writerFor: vi.fn(), roundTrips: () => 0, close: vi.fn() }))
+  vi.spyOn(run.hosts, 'api').mockResolvedValue(
+    present({ reader, writerFor: vi.fn(), roundTrips: () => 0, close: vi.fn() }),
+  )
   await dashboard().perform(run)
   const events = emit.mock.calls.flat()
   expect(events).toMatchObject([{ data: { url, token: 'for 3600', expires: 'then' } }])
@@ -39,5 +41,5 @@ test.each([
   const run = createRun({ lab: labOf(['cp'], { 'control-plane': ['cp'] }) })
   run.view = () => viewOf({ host: 'cp', facts: { [systemsFact]: systems }, others: { monitoring } })
   await whatNow().perform(run)
-  expect(run.reminders).toEqual(expected)
+  expect(run.ending.reminders).toEqual(expected)
 })

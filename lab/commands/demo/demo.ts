@@ -52,7 +52,7 @@ export function demo({ keep, pause, system: name }: Show & { readonly keep: bool
     async perform(run: Run): Promise<void> {
       const shown = chosenSystems(run, name).filter(({ use }) => use.shows !== undefined)
       const folders = shown.flatMap(({ system, use }) => use.manifests ?? [system.name])
-      await run.consent(await findPodData(run, 'none', folders))
+      await run.gate.consent(await findPodData(run, 'none', folders))
       await withCheckContext(run, keep, async labFor => {
         for (const { system } of shown)
           if (system.demo) await runScenes(run, withDefaultIds(system, await system.demo(labFor(system))), pause)

@@ -102,7 +102,7 @@ interface Part {
 
 /** Collects the files of a host, or the reason why it does not answer. */
 async function gatherHost(run: Run, host: string): Promise<Diagnostics> {
-  const found = run.found.get(host) ?? { is: 'absent' }
+  const found = run.hosts.found.get(host) ?? { is: 'absent' }
   if (found.is !== 'running')
     return nothingGathered(`hosts/${host}`, host, found.is === 'unknown' ? found.why : found.is, found)
   try {
@@ -141,7 +141,7 @@ const kinds = [
 
 async function gatherCluster(run: Run): Promise<Diagnostics> {
   try {
-    const session = await run.api(cluster)
+    const session = await run.hosts.api(cluster)
     if (session.is !== 'present')
       return nothingGathered('cluster', 'cluster', session.is === 'unknown' ? session.why : 'there is none', session)
     const reader = session.state.reader

@@ -47,12 +47,12 @@ export function doctor(plays: readonly Step[]): Step {
 
 /** A firewall that blocks this machine does not stop `up`, which updates the firewall's rules before it connects. */
 async function findLockout(run: Run): Promise<Failure | undefined> {
-  const [host] = [...run.found].find(([, found]) => found.is === 'running' && found.endpoint.findLockout) ?? []
-  const error = host && (await run.session(host).catch((error: unknown) => error))
+  const [host] = [...run.hosts.found].find(([, found]) => found.is === 'running' && found.endpoint.findLockout) ?? []
+  const error = host && (await run.hosts.session(host).catch((error: unknown) => error))
   return error instanceof LockedOutError ? error.failure : undefined
 }
 
-const hasFailed = ({ failures, counts }: Run): boolean =>
+const hasFailed = ({ results: { failures, counts } }: Run): boolean =>
   failures.size > 0 || [...counts.values()].some(({ failed }) => failed > 0)
 
 /** Runs a step in check mode and returns its error, if any. Host failures are reported separately. */
@@ -73,14 +73,14 @@ async function collectErrors(run: Run, step: Step): Promise<readonly AndamioErro
 async function isHostFailure(run: Run, { exit }: AndamioError): Promise<boolean> {
   if (!isUnreachable(exit)) return false
   await connectHosts(run)
-  return [...run.failures.values()].some(isUnreachable)
+  return [...run.results.failures.values()].some(isUnreachable)
 }
 
 const playsPassed: Check = {
   id: 'plays',
   title: 'The plays of up find no problem',
   look: async run =>
-    `${[...run.counts.values()].reduce((sum, { ok, changed }) => sum + ok + changed, 0)} resources checked`,
+    `${[...run.results.counts.values()].reduce((sum, { ok, changed }) => sum + ok + changed, 0)} resources checked`,
 }
 
 const asCheck = ({ title }: Step, error: AndamioError): Check => ({

@@ -2,16 +2,19 @@ import { expect, it } from 'vitest'
 import { sshEndpoint } from '../../../engine/connection/testing/endpoint.ts'
 import { exitCode } from '../../../engine/errors.ts'
 import { labOf } from '../../../engine/play/testing/lab.ts'
+import { partialRun } from '../../../engine/play/testing/partial-run.ts'
 import type { Found } from '../../../engine/provider/provider.ts'
 import { findSkippedHosts } from './hosts.ts'
 
 const running: Found = { is: 'running', endpoint: sshEndpoint(), address: '10.0.0.1' }
 const seen = (found: Readonly<Record<string, Found>>, silent: readonly string[] = []) =>
-  findSkippedHosts({
-    lab: labOf(Object.keys(found)),
-    found: new Map(Object.entries(found)),
-    failures: new Map(silent.map(host => [host, exitCode.unreachable])),
-  })
+  findSkippedHosts(
+    partialRun({
+      lab: labOf(Object.keys(found)),
+      found: new Map(Object.entries(found)),
+      failures: new Map(silent.map(host => [host, exitCode.unreachable])),
+    }),
+  )
 
 it('names hosts that do not run, and what up does to them', () => {
   expect(seen({ cp: running, w1: { is: 'stopped', why: 'it is suspended' }, w2: { is: 'absent' } })).toEqual({

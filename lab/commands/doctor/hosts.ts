@@ -26,7 +26,7 @@ export function findDuplicates(hostValues: readonly (readonly [host: string, val
   })
 }
 
-const factsOfHost = async (run: Run, host: string): Promise<HostFacts> => (await run.session(host)).facts
+const factsOfHost = async (run: Run, host: string): Promise<HostFacts> => (await run.hosts.session(host)).facts
 
 async function factsOf(run: Run): Promise<readonly (readonly [string, HostFacts])[]> {
   return Promise.all(reachableHosts(run).map(async host => [host, await factsOfHost(run, host)] as const))
@@ -183,8 +183,11 @@ interface SkippedHostsNotice {
  * Reports hosts that were not checked because they do not run. Undefined if all were checked. A running host that does
  * not answer is reported as a failure of its own.
  */
-export function findSkippedHosts(run: Pick<Run, 'lab' | 'found' | 'failures'>): SkippedHostsNotice | undefined {
-  const states = run.lab.hosts.map(({ name }) => ({ name, found: run.found.get(name) ?? ({ is: 'absent' } as const) }))
+export function findSkippedHosts(run: Pick<Run, 'lab' | 'hosts' | 'results'>): SkippedHostsNotice | undefined {
+  const states = run.lab.hosts.map(({ name }) => ({
+    name,
+    found: run.hosts.found.get(name) ?? ({ is: 'absent' } as const),
+  }))
   const notRunning = states.filter(({ found }) => found.is !== 'running')
   const data = { notAsked: (reachableHosts(run).length === 0 ? states : notRunning).map(({ name }) => name) }
   if (reachableHosts(run).length === 0) {

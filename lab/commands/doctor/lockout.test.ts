@@ -49,7 +49,7 @@ async function runLockedOut(playbook: string, step: Step) {
   )
   const explain = defineStep({
     title: 'Stand in for the provider',
-    async perform({ found }) {
+    async perform({ hosts: { found } }) {
       for (const host of found.values())
         if (host.is === 'running') Object.assign(host.endpoint, { findLockout: async () => lockout })
     },

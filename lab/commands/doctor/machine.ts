@@ -195,7 +195,10 @@ async function certificatesIn(folder: string): Promise<readonly { path: string; 
 }
 
 /** Hosts that accept an SSH login, even if a play has failed on them. */
-export const reachableHosts = (run: Pick<Run, 'lab' | 'found' | 'failures'>): readonly string[] =>
+export const reachableHosts = (run: Pick<Run, 'lab' | 'hosts' | 'results'>): readonly string[] =>
   run.lab.hosts
     .map(({ name }) => name)
-    .filter(name => run.found.get(name)?.is === 'running' && !isUnreachable(run.failures.get(name) ?? exitCode.done))
+    .filter(
+      name =>
+        run.hosts.found.get(name)?.is === 'running' && !isUnreachable(run.results.failures.get(name) ?? exitCode.done),
+    )

@@ -19,7 +19,7 @@ interface Link {
 
 /** Connections that the lab needs between reachable hosts, one for each port. */
 export function requiredLinks(
-  run: Pick<Run, 'lab' | 'found'>,
+  run: Pick<Run, 'lab' | 'hosts'>,
   hosts: readonly string[],
   protocol: 'tcp' | 'udp',
 ): readonly Link[] {
@@ -27,7 +27,7 @@ export function requiredLinks(
   return labPorts(run.lab).flatMap(({ to, from, protocol: own, ports: [port], what, isOptional }) => {
     if (isOptional || own !== protocol || typeof from === 'string') return []
     return inGroup(to).flatMap(target => {
-      const found = run.found.get(target)
+      const found = run.hosts.found.get(target)
       const address = found?.is === 'running' ? found.address : undefined
       const sources = inGroup(from.group).filter(source => source !== target)
       return address === undefined ? [] : sources.map(source => ({ from: source, to: target, address, port, what }))
@@ -42,7 +42,7 @@ const prohibited = 1
 
 /** Tests a TCP port through sshd on the host. `refused` counts as open: before an `up`, no program listens there. */
 async function probeTcp(run: Run, { from, address, port }: Link): Promise<PortState> {
-  const { connection } = await run.session(from)
+  const { connection } = await run.hosts.session(from)
   try {
     const stream = await openWithTimeout(probeTimeoutSeconds, connection.forward(address, port))
     stream.destroy()
@@ -59,7 +59,7 @@ async function probeUdp(run: Run, { from, to, address, port }: Link): Promise<Po
   const listening = await run.reach().readOn(to, 'cat /proc/net/udp')
   const hex = port.toString(16).toUpperCase().padStart(4, '0')
   if (listening.is === 'present' && new RegExp(`^\\s*\\d+: [0-9A-F]+:${hex} `, 'm').test(listening.state)) return 'open'
-  const { connection } = await run.session(from)
+  const { connection } = await run.hosts.session(from)
   const command = `bash -c ${quote(udpProbeScript)} knock ${quote(address)} ${quote(String(port))}`
   const { code } = await connection.exec(command, { reads: true, timeoutSeconds: probeTimeoutSeconds })
   return code === 0 || code === 1 ? 'open' : 'closed'

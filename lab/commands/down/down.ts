@@ -1,7 +1,6 @@
 import { existsSync } from 'node:fs'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { labKey } from '../../../engine/inventory/lab.ts'
-import { conclude, reportBlocker } from '../../../engine/play/ending/closing.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { hasLabToRemove } from '../../../engine/play/steps/confirm.ts'
@@ -21,7 +20,8 @@ export const confirmDown = (): Step =>
     title: 'Ask before anything is removed',
     async perform(run: Run): Promise<void> {
       if (!(await hasLabToRemove(run))) return warnOfCloudLabs(run)
-      const { isPartial: limited, options, lab } = run
+      const { options, lab } = run
+      const limited = run.hosts.isPartial
       const hosts = hostsToRemove(run)
       // `down --yes` must not wait for hosts that do not answer.
       const skipsDiskInspection = options.yes && !options.check && !limited
@@ -29,15 +29,15 @@ export const confirmDown = (): Step =>
       const place = options.yes || options.check ? undefined : await run.provider.place?.()
       const reason = `This removes ${limited ? `${hosts.join(', ')} from ` : ''}the ${labelLab(lab.name)}${place ? `, in ${place}` : ''}.`
       const shared = listLossesOfDown(run, hosts)
-      await run.consent([...disks, ...(await findEtcdLosses(run, hosts)), ...shared], {
+      await run.gate.consent([...disks, ...(await findEtcdLosses(run, hosts)), ...shared], {
         reason,
         byName: true,
       })
-      conclude(run, describeRemoval(run, hosts))
+      run.ending.conclude(describeRemoval(run, hosts))
       removeExportMarkers(run, hosts)
       // The loss checks and any backup have opened connections to hosts that are about to be removed.
       await run.lease?.release()
-      await run.disconnect()
+      await run.hosts.disconnect()
     },
   })
 
@@ -57,7 +57,7 @@ function warnOfCloudLabs({ lab, emit }: Run): void {
   }
 }
 
-function describeRemoval({ lab, options, isPartial, stateFolder }: Run, hosts: readonly string[]): string {
+function describeRemoval({ lab, options, stateFolder, hosts: { isPartial } }: Run, hosts: readonly string[]): string {
   const verb = options.check ? 'would be' : isPartial && hosts.length > 1 ? 'are' : 'is'
   if (isPartial) return `${formatNameRanges(hosts) || 'no host'} ${verb} removed from the lab "${lab.name}"`
   const { length: checkpoints } = listCheckpoints(stateFolder)
@@ -74,9 +74,9 @@ export const explainUnknowns = (): Step =>
   defineStep({
     title: 'Explain what is unknown',
     async perform(run: Run): Promise<void> {
-      if (!run.options.check || ![...run.counts.values()].some(({ unknown }) => unknown > 0)) return
+      if (!run.options.check || ![...run.results.counts.values()].some(({ unknown }) => unknown > 0)) return
       // The explanation must not fail the plan, and what blocks only the creation of hosts does not matter here.
       const blockers = (await run.provider.findBlockers?.().catch(() => undefined)) ?? []
-      for (const blocker of blockers) if (/^tool-|daemon/.test(blocker.code)) reportBlocker(run, blocker)
+      for (const blocker of blockers) if (/^tool-|daemon/.test(blocker.code)) run.ending.reportBlocker(blocker)
     },
   })

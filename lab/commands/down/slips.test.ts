@@ -65,7 +65,7 @@ test('a script is only warned of that', async () => {
 describe('a storage host that has vanished', () => {
   let lab: LabHosts
   const build = async (restore?: { volumes: boolean }) => {
-    const begin = stepOf(run => run.setFact(fillsExportFact, restore?.volumes))
+    const begin = stepOf(run => run.facts.set(fillsExportFact, restore?.volumes))
     const steps = [begin, askToRetire(), hosts(), stepOf(writeExportMarkers)]
     return (await machine.run(restore ? 'restore' : 'up', lab, steps)).failure
   }
@@ -125,7 +125,7 @@ describe('in a stopped lab with a worker', () => {
       next: expect.stringMatching(/disk back.*\n.*--no-volumes\n.*--take-over cp --take-over worker1$/),
     })
     expect(existsSync(diskOf('cp'))).toBe(false)
-    expect((await build(stepOf(run => run.setFact(fillsExportFact, false)))).exit).toBe(0)
+    expect((await build(stepOf(run => run.facts.set(fillsExportFact, false)))).exit).toBe(0)
   })
 
   test('a vanished worker gets no advice that replaces the files of the others', async () => {

@@ -78,7 +78,7 @@ test('a drill that was cut off after its first change is undone', async () => {
   Object.assign(lab, { edit, isApiHanging: false })
   const up = lab.run()
   await remindOfDrill().perform(up)
-  expect(up.reminders).toEqual([expect.stringContaining('A drill is active')])
+  expect(up.ending.reminders).toEqual([expect.stringContaining('A drill is active')])
   await perform(lab, 'undo')
   expect(lab.objects).toEqual(before)
 })

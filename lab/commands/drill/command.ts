@@ -1,7 +1,6 @@
 import { randomInt } from 'node:crypto'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { conclude, suggest } from '../../../engine/play/ending/closing.ts'
 import { playResources } from '../../../engine/play/plays/play.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
@@ -91,9 +90,9 @@ async function start(run: Run, named: Drill | undefined): Promise<void> {
   const chosen = choose(run, named)
   const faults = await chosen.plan(run, await requireHealthyLab(run))
   const losses = await findPodData(run, 'yes')
-  if (losses.length > 0) await run.consent(losses, { reason: consequence, byName: true })
+  if (losses.length > 0) await run.gate.consent(losses, { reason: consequence, byName: true })
   else if (!run.options.check) await promptForLabName(run, consequence, 'no drill was started')
-  run.earlyExitReminders.push(() =>
+  run.ending.remindIfEndedEarly(() =>
     isDrillActive(run)
       ? { text: `The drill may have begun. To undo it: ${commandFor(run.lab, 'drill', 'undo')}` }
       : undefined,
@@ -101,12 +100,12 @@ async function start(run: Run, named: Drill | undefined): Promise<void> {
   const changes = named ? faults.map(changeOf) : [{ attribute: 'fault', before: null, after: 'hidden' }]
   await playTask(run, 'Inject the fault', named?.name ?? 'random', changes, () => startDrill(run, chosen, faults))
   const subject = named ? `the drill ${named.name}` : 'a drill'
-  if (run.options.check) return conclude(run, `${subject} would break the lab "${run.lab.name}"`)
+  if (run.options.check) return run.ending.conclude(`${subject} would break the lab "${run.lab.name}"`)
   print(run, `\n${chosen.symptom}`, { symptom: chosen.symptom })
-  suggest(run, commandFor(run.lab, 'drill', 'hint'), 'for a hint')
-  suggest(run, commandFor(run.lab, 'drill', 'judge'), 'after your repair')
-  suggest(run, commandFor(run.lab, 'drill', 'undo'), 'to give up')
-  conclude(run, `${subject} has broken the lab "${run.lab.name}", for you to repair`)
+  run.ending.suggest(commandFor(run.lab, 'drill', 'hint'), 'for a hint')
+  run.ending.suggest(commandFor(run.lab, 'drill', 'judge'), 'after your repair')
+  run.ending.suggest(commandFor(run.lab, 'drill', 'undo'), 'to give up')
+  run.ending.conclude(`${subject} has broken the lab "${run.lab.name}", for you to repair`)
 }
 
 /** Runs `work` as a resource, so that it is reported, and skipped in check mode. */
@@ -165,7 +164,7 @@ async function checkRepair(run: Run): Promise<void> {
       cause,
       next: `For a hint: ${commandFor(run.lab, 'drill', 'hint')}\n${endDrillHint(run)}`,
     })
-  if (record.suspended?.some(({ host }) => run.found.get(host)?.is === 'running')) {
+  if (record.suspended?.some(({ host }) => run.hosts.found.get(host)?.is === 'running')) {
     await resumeDrill(run)
     throw notRepaired('An interrupted save or revert has removed the fault, so drill judge injects it again.')
   }
@@ -186,7 +185,7 @@ async function checkRepair(run: Run): Promise<void> {
   }
   const text = `Repaired, after ${duration(seconds)} and ${counted(hintsShown, 'hint')}. ${reveal(record)}`
   print(run, text, { drill: name, repaired: true, seconds, hints: hintsShown })
-  conclude(run, `you have solved the drill ${name}`)
+  run.ending.conclude(`you have solved the drill ${name}`)
 }
 
 function reveal({ name, faults }: DrillRecord): string {
@@ -201,7 +200,7 @@ async function undoActiveDrill(run: Run): Promise<void> {
     .map(changeOf)
     .map(({ attribute, before, after }) => ({ attribute, before: after, after: before }))
   await playTask(run, 'Undo the fault', record.name, changes, () => undoDrill(run, record))
-  conclude(run, `the drill ${record.name} ${run.options.check ? 'would be' : 'is'} undone`)
+  run.ending.conclude(`the drill ${record.name} ${run.options.check ? 'would be' : 'is'} undone`)
   if (!run.options.check)
     print(run, `\nThe lab is healthy again. ${reveal(record)}`, { drill: record.name, undone: true })
 }

@@ -31,7 +31,7 @@ const listFaultsOn = ({ faults }: DrillRecord, hosts: readonly string[]): readon
 export async function resumeDrill(run: Run, awaitHosts?: (hosts: readonly string[]) => Promise<void>): Promise<void> {
   const record = await readRecord(run)
   const { suspended = [] } = record ?? {}
-  const faults = suspended.filter(({ host }) => run.found.get(host)?.is === 'running')
+  const faults = suspended.filter(({ host }) => run.hosts.found.get(host)?.is === 'running')
   if (!record || faults.length === 0) return
   await awaitHosts?.(faults.map(({ host }) => host))
   await injectFaults(run, faults)

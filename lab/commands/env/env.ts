@@ -50,7 +50,10 @@ function refuseDelimiter(place: string, variable: string, next: string): void {
 }
 
 async function connect(run: Run, terminal: TerminalLayout): Promise<readonly string[]> {
-  const { lab, found } = run
+  const {
+    lab,
+    hosts: { found },
+  } = run
   const advice = await connectTerminal(run, terminal).catch((error: unknown) => {
     if (error instanceof AndamioError && !run.signal.aborted) return unknown(error.failure.message)
     throw error
@@ -59,7 +62,7 @@ async function connect(run: Run, terminal: TerminalLayout): Promise<readonly str
     return [`The ${labelLab(lab.name)} does not answer: ${advice.why}. See: ${commandFor(lab, 'status')}`]
   if (advice.is === 'absent') {
     const isStopped = [...found.values()].some(({ is }) => is === 'stopped')
-    const state = isStopped ? 'is stopped' : hasHosts(run) ? 'has no cluster' : 'does not exist'
+    const state = isStopped ? 'is stopped' : hasHosts(run.hosts) ? 'has no cluster' : 'does not exist'
     return [
       withOtherLabs(
         run,

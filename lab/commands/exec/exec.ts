@@ -69,7 +69,7 @@ function selectHosts({ lab }: Run, pattern: string): readonly string[] {
 /** Returns undefined, and reports it, if the host cannot be reached. */
 async function runOn(run: Run, host: string, script: string, timeoutSeconds: number): Promise<Result | undefined> {
   try {
-    const { connection } = await run.session(host)
+    const { connection } = await run.hosts.session(host)
     const { code, signal, stdout } = await connection.exec(script, {
       timeoutSeconds,
       maxOutputBytes,
@@ -83,7 +83,7 @@ async function runOn(run: Run, host: string, script: string, timeoutSeconds: num
     const failure = failureOf(error)
     if (failure.code === 'command-timeout')
       return { host, code: null, status: `timed out after ${timeoutSeconds} s`, output: '' }
-    run.failures.set(host, exitOf(error))
+    run.results.failures.set(host, exitOf(error))
     run.emit({ type: 'host.unreachable', host, failure })
     return undefined
   }

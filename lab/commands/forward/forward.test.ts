@@ -44,7 +44,7 @@ async function openLab() {
     signal: interrupt.signal,
     view: (host: string) => inventoryView(lab, host),
     async find() {
-      run.found = new Map(Object.entries(hosts))
+      run.hosts.found = new Map(Object.entries(hosts))
     },
     session: host => Promise.reject(new Error(`${host} has no sshd`)),
     api: async () => (hosts.cp.is === 'running' ? present({ reader: { list } }) : unknown('cp is stopped')),
@@ -52,13 +52,13 @@ async function openLab() {
     disconnect: vi.fn(),
     warnOnce: vi.fn(),
   })
-  Object.assign(run, { ports: Object.assign(new Ports(run), { isDirect: async () => true }) })
+  Object.assign(run, { ports: Object.assign(new Ports(run.hosts), { isDirect: async () => true }) })
   onTestFinished(() => {
     interrupt.abort()
     run.ports.close()
   })
   async function start(...args: string[]): Promise<unknown> {
-    await run.find()
+    await run.hosts.find()
     await needAnyHost().perform(run)
     const ports = args.filter(arg => arg !== '--skip-taken')
     const step = forward(ports, { skipTaken: ports.length < args.length, pollSeconds: 0.01 })
@@ -66,7 +66,7 @@ async function openLab() {
   }
   const listening = (): Listening => emit.mock.calls.findLast(([{ data }]) => data)?.[0].data
   async function awaitPoll(): Promise<void> {
-    const find = vi.spyOn(run, 'find').mockClear()
+    const find = vi.spyOn(run.hosts, 'find').mockClear()
     await expect.poll(() => find.mock.calls.length).toBeGreaterThan(1)
   }
   return { port, start, run, services, hosts, list, emit, listening, awaitPoll }
@@ -174,10 +174,10 @@ test('a provider that cannot tell changes nothing, and a host at a new address g
   hosts.cp = { is: 'unknown', why: 'the credentials have expired' }
   await awaitPoll()
   expect(await text(connect(localPort, loopback))).toBe('hello')
-  expect(run.disconnect).not.toHaveBeenCalled()
+  expect(run.hosts.disconnect).not.toHaveBeenCalled()
   hosts.cp = runningAt('127.0.0.2')
   await awaitPoll()
-  expect(run.disconnect).toHaveBeenCalledOnce()
+  expect(run.hosts.disconnect).toHaveBeenCalledOnce()
 })
 
 test('a provider that is slow to ask is asked only after a failure, and not again at once', async () => {

@@ -5,7 +5,6 @@ import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { loadExistingCa } from '../../../engine/pki/authority.ts'
 import { adviseUp } from '../../../engine/play/context.ts'
-import { conclude } from '../../../engine/play/ending/closing.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import { loopback, toUnprivilegedPort } from '../../../engine/play/run/ports.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
@@ -115,7 +114,7 @@ export function forwardInBackground(args: readonly string[] = []): Step {
         throw error
       })
       report(run, heading, listening, specs.length === 0)
-      conclude(run, 'forward runs in the background')
+      run.ending.conclude('forward runs in the background')
     },
   })
 }
@@ -130,7 +129,7 @@ export function stopForward({ hasOtherArguments = false } = {}): Step {
         ? 'Stopped forwarding in the background'
         : 'No port was forwarded in the background'
       run.emit({ type: 'notice', level: 'info', text })
-      conclude(run, 'forward does not run in the background')
+      run.ending.conclude('forward does not run in the background')
     },
   })
 }
@@ -151,7 +150,7 @@ function report(run: Run, heading: string, listening: Listening, withHints: bool
   ]
   run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), data: JSON.parse(JSON.stringify(listening)) })
   const stopped = new Set(
-    forwards.map(({ target }) => target).filter(host => run.found.has(host) && !isRunning(run, host)),
+    forwards.map(({ target }) => target).filter(host => run.hosts.found.has(host) && !isRunning(run, host)),
   )
   const warnings = [
     ...taken.map(each => describeTaken(run, each)),

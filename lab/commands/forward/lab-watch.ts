@@ -51,13 +51,13 @@ export class LabWatch {
   async #listServices(): Promise<void> {
     const run = this.#run
     try {
-      if ((await run.api(cluster)).is !== 'present') return
+      if ((await run.hosts.api(cluster)).is !== 'present') return
       this.services = await listServices(run)
       this.isApiIndirect ||= !(await run.ports.isDirect(pickControlPlane(run), apiPort))
     } catch {
       this.suspectHosts()
       // It may come back on another host, or with another CA after a restore.
-      await run.closeApi(cluster)
+      await run.hosts.closeApi(cluster)
     }
   }
 
@@ -66,26 +66,28 @@ export class LabWatch {
     const isInDoubt = this.#hasFailed || this.missingHosts.length > 0
     if (run.lab.provider !== 'local' && !(isInDoubt && performance.now() - this.#foundAt > providerPauseMs)) return
     this.#hasFailed = false
-    const before = run.found
+    const before = run.hosts.found
     // SSH still works after a cloud's credentials have expired.
     await this.#findHosts().catch(() => undefined)
-    run.found = new Map([...before, ...[...run.found].filter(([, { is }]) => is !== 'unknown')])
+    run.hosts.found = new Map([...before, ...[...run.hosts.found].filter(([, { is }]) => is !== 'unknown')])
     this.#foundAt = performance.now()
     // An open session would reconnect to the old address.
-    if (this.#recordAddresses().hasMoved) await run.disconnect()
+    if (this.#recordAddresses().hasMoved) await run.hosts.disconnect()
   }
 
   async #findHosts(): Promise<void> {
     const run = this.#run
     const { lab, stateFolder, signal } = run
-    if (lab.provider === 'local') return run.find()
+    if (lab.provider === 'local') return run.hosts.find()
     // The run's own provider would answer from its cache.
-    run.found = await (await providerFor({ lab, stateFolder, signal, cacheFolder: cacheFolder(), emit() {} })).find()
+    run.hosts.found = await (
+      await providerFor({ lab, stateFolder, signal, cacheFolder: cacheFolder(), emit() {} })
+    ).find()
   }
 
   #recordAddresses(): { readonly hasMoved: boolean } {
     let hasMoved = false
-    for (const [host, found] of this.#run.found) {
+    for (const [host, found] of this.#run.hosts.found) {
       if (found.is !== 'running') continue
       const address = `${found.endpoint.address}:${found.endpoint.port}`
       hasMoved ||= (this.#sshAddresses.get(host) ?? address) !== address

@@ -4,8 +4,8 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { connectLocal } from '../../../engine/connection/local.ts'
 import { serve } from '../../../engine/connection/testing/http.ts'
+import { connectLocal } from '../../../engine/connection/testing/local.ts'
 import { findFreePort } from '../../../engine/connection/testing/port.ts'
 import { createCaCertificate, createServerCertificate } from '../../../engine/pki/x509.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
@@ -60,8 +60,8 @@ async function grade(checks: readonly string[], setup: Setup = {}) {
     readiness: async () => ({ ready: true, failing: [] }),
     get: async ({ kind, name }: ObjectRef) => specs[name] && { kind, metadata: { name }, spec: specs[name] },
   }
-  vi.spyOn(run, 'api').mockResolvedValue(present({ reader }) as never)
-  await run.find()
+  vi.spyOn(run.hosts, 'api').mockResolvedValue(present({ reader }) as never)
+  await run.hosts.find()
   setup.prepare?.(run)
   const rubric = `name: a\nchecks:\n${checks.map((check, i) => `- { id: c${i}, points: 1, ${check} }`).join('\n')}`
   const marks: string[] = []
@@ -160,9 +160,9 @@ test('what needs a stopped host is not graded, and the rest is', async () => {
 })
 
 test('a running host that does not answer is not graded, and is asked only once', async () => {
-  const session = vi.fn<Run['session']>().mockRejectedValue(new Error('no answer'))
+  const session = vi.fn<Run['hosts']['session']>().mockRejectedValue(new Error('no answer'))
   const { marks } = await grade(['on: w1, run: ls', 'on: w1, run: pwd'], {
-    prepare: run => vi.spyOn(run, 'session').mockImplementation(session),
+    prepare: run => vi.spyOn(run.hosts, 'session').mockImplementation(session),
   })
   expect(marks).toEqual(Array(2).fill(expect.stringMatching(/^not-graded: .*no answer/)))
   expect(session).toHaveBeenCalledOnce()

@@ -105,7 +105,7 @@ class GradedLab implements GradingTarget {
     this.#checks = checks
     // Disruptive checks stop whole workers.
     if (this.#permissions.disturb && this.#rubric.checks.some(check => 'verify' in check && this.isDisruptive(check)))
-      await this.#run.consent(await findPodData(this.#run, 'none'))
+      await this.#run.gate.consent(await findPodData(this.#run, 'none'))
     return markChecks(this.#rubric, this)
   }
 
@@ -181,7 +181,7 @@ class GradedLab implements GradingTarget {
   }
 
   async #runOn(host: string, { run: script, timeout, expect: wanted }: CheckOf<'run'>) {
-    const { connection } = await this.#run.session(host)
+    const { connection } = await this.#run.hosts.session(host)
     try {
       const options = { timeoutSeconds: timeout, maxOutputBytes: 1e6, signal: this.#run.signal }
       const { code, signal, stdout } = await connection.exec(`${exportKubeconfig}\nset -e\n${script}`, options)
@@ -194,7 +194,7 @@ class GradedLab implements GradingTarget {
   }
 
   async #openCluster(): Promise<ClusterReader> {
-    const session = await this.#unlessUnreachable(cluster.name, () => this.#run.api(cluster))
+    const session = await this.#unlessUnreachable(cluster.name, () => this.#run.hosts.api(cluster))
     if (session.is === 'present') return session.state.reader
     expect(session.is !== 'absent' || !isReadyForManualSetup(this.#run), 'there is no cluster yet')
     throw noCluster(
@@ -212,7 +212,7 @@ class GradedLab implements GradingTarget {
 
   async #requireHost(host: string): Promise<void> {
     await this.#unlessUnreachable(host, async () => {
-      const { connection } = await this.#run.session(host)
+      const { connection } = await this.#run.hosts.session(host)
       await connection.exec('true', { reads: true, timeoutSeconds: 20, signal: this.#run.signal })
     })
   }

@@ -3,6 +3,7 @@ import { readdir, readFile, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { AndamioError, exitCode, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { isLabStopped } from '../../../engine/play/context.ts'
 import { RunStopped } from '../../../engine/play/ending/stop.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { SocketAddress } from '../../../engine/play/run/ports.ts'
@@ -19,8 +20,6 @@ import { adviseOnCluster } from '../../steps/cluster/manual-cluster.ts'
 import { type Call, callKubectl, ignoresSettings, ownArguments, warnOfIgnoredKubeconfig } from './call.ts'
 import { rememberConnection } from './shortcut.ts'
 
-const isStopped = ({ lab, found }: Run): boolean => lab.hosts.every(({ name }) => found.get(name)?.is === 'stopped')
-
 const labStopped = (lab: string, next: string): AndamioError =>
   new AndamioError({ code: 'no-cluster', message: `The ${labelLab(lab)} is stopped`, next }, exitCode.unreachable)
 
@@ -32,7 +31,7 @@ export function kubectl(args: readonly string[]): Step {
       const found = await fetchAdminConf(run.reach())
       if (found.is !== 'present') {
         const next = withOtherLabs(run, adviseOnCluster(run, 'Start it'))
-        if (isStopped(run)) throw labStopped(run.lab.name, next)
+        if (isLabStopped(run.lab, run.hosts.found)) throw labStopped(run.lab.name, next)
         throw noCluster(run.lab.name, next, found.is === 'unknown' ? found.why : undefined)
       }
       const { host } = found.state
@@ -76,7 +75,7 @@ const settingsNeedKubectl = (run: Run, cause: string): AndamioError =>
 async function runOnControlPlane(run: Run, given: readonly string[], host: string): Promise<void> {
   const folder = `/run/andamio-kubectl-${randomUUID()}`
   const { args, files } = await relocateFiles(given, folder)
-  const { connection } = await run.session(host)
+  const { connection } = await run.hosts.session(host)
   try {
     for (const file of files) {
       const script = `umask 077 && mkdir -p ${quote(dirname(folder + file))} && cat >${quote(folder + file)}`
@@ -84,7 +83,7 @@ async function runOnControlPlane(run: Run, given: readonly string[], host: strin
       const { code, stderr } = await connection.exec(script, options)
       if (code !== 0) throw notCopied(file, host, stderr.trim())
     }
-    const found = run.found.get(host)
+    const found = run.hosts.found.get(host)
     const sudo = found?.is === 'running' && found.endpoint.user === 'root' ? [] : ['sudo']
     const command = [...sudo, 'env', `KUBECONFIG=${adminConfPath}`, 'kubectl', ...args].map(quote)
     await runSsh(run, host, command, { terminal: process.stdin.isTTY && process.stdout.isTTY })

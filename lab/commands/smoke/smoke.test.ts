@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { parse } from 'yaml'
-import { reportBlocker } from '../../../engine/play/ending/closing.ts'
+import { Ending } from '../../../engine/play/ending/ending.ts'
 import type { Event } from '../../../engine/report/events.ts'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { formatReport } from './report.ts'
@@ -62,7 +62,7 @@ test.each([
 
 test('a blocked plan ends the test before its question', async () => {
   const emit = vi.fn()
-  reportBlocker({ emit }, { code: 'tool-missing', message: 'vagrant is not installed', next: 'Install it.' })
+  new Ending({ emit }).reportBlocker({ code: 'tool-missing', message: 'vagrant is not installed', next: 'Install it.' })
   expect(await smoke({ plan: exits(3, ...emit.mock.calls.flat()) })).toEqual({
     ran: 'plan',
     report: expect.stringMatching(/ec2: failed.*vagrant is not installed\. Install it\..*Nothing was created/s),

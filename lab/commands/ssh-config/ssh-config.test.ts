@@ -110,7 +110,7 @@ it('knows a created host by its name, and leaves out those that are not running'
     lab: { ...labOf(['cp', 'worker1']), name: 'small' },
     options: { playbook: 'ssh-config', traits: {} },
   })
-  run.found = new Map([
+  run.hosts.found = new Map([
     ['cp', { is: 'running', endpoint, address: '192.0.2.7' }],
     ['worker1', { is: 'stopped' }],
   ])
@@ -121,6 +121,6 @@ it('knows a created host by its name, and leaves out those that are not running'
     expect.arrayContaining(['hostkeyalias cp', 'identitiesonly yes', `userknownhostsfile ${layout.knownHosts}`]),
   )
   expect([text.includes('worker1'), warning]).toEqual([false, 'Skipped hosts that are not running: worker1\n'])
-  run.found = new Map([['worker1', { is: 'stopped' }]])
+  run.hosts.found = new Map([['worker1', { is: 'stopped' }]])
   await expect(sshConfig().perform(run)).rejects.toMatchObject({ exit: 69, failure: { code: 'host-not-running' } })
 })

@@ -18,7 +18,7 @@ export function sshConfig({ ansible = false }: { readonly ansible?: boolean } = 
       const endpoints = new Map<string, SshEndpoint>()
       const leftOut: string[] = []
       for (const { name } of run.lab.hosts) {
-        const found = run.found.get(name)
+        const found = run.hosts.found.get(name)
         if (found?.is === 'running') endpoints.set(name, found.endpoint)
         else leftOut.push(name)
       }

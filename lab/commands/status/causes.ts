@@ -2,6 +2,7 @@
 
 import { isError, type Problem } from '../../../engine/errors.ts'
 import { adviseRestore, commandFor } from '../../../engine/inventory/command-for.ts'
+import { isLabStopped } from '../../../engine/play/context.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { clip } from '../../../engine/report/text.ts'
 import { type AnyObject, conditionOf, type Node, type Pod, showRef } from '../../../kube/api/objects.ts'
@@ -35,13 +36,13 @@ const tailLog = (lab: Lab, host: string, name: Component): string =>
 export const kubectl = (lab: Lab, args: string): string => `${commandFor(lab, 'kubectl')} ${args}`
 
 /** Finds the causes that are visible on the hosts, without the API. */
-export function hostCauses(lab: Lab, found: Run['found'], evidence: Evidence): readonly Cause[] {
+export function hostCauses(lab: Lab, found: Run['hosts']['found'], evidence: Evidence): readonly Cause[] {
   const up = commandFor(lab, 'up')
   const hostsThatAre = (state: string) =>
     lab.hosts.map(({ name }) => name).filter(name => found.get(name)?.is === state)
   const [stopped, gone] = [hostsThatAre('stopped'), hostsThatAre('absent')]
   // A lab that is stopped as a whole, or not built, is not broken.
-  if ([stopped.length, gone.length].includes(lab.hosts.length)) return []
+  if (isLabStopped(lab, found) || gone.length === lab.hosts.length) return []
   const { alarm, unjoined = [] } = evidence
   const expired = expiryFindings(evidence).flatMap(({ trouble }) => trouble ?? [])
   const dataProblems = dataCauses(lab, evidence, gone)

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { connectLocal } from '../../../engine/connection/local.ts'
+import { connectLocal } from '../../../engine/connection/testing/local.ts'
 import { play } from '../../../engine/play/plays/play.ts'
 import { evaluateRoles } from '../../../engine/play/plays/role-evaluation.ts'
 import { defineStep } from '../../../engine/play/plays/step.ts'
@@ -37,7 +37,7 @@ const roleWith = (...outages: readonly Outage[]) =>
 async function causesOf(...played: readonly AnyRole[]) {
   const provider = strictProvider({ a: runningOnLocalhost })
   const run = createRun({ lab: labOf(['a']), provider, connect: async host => connectLocal(host) })
-  await run.find()
+  await run.hosts.find()
   const causes = await findOutages(run, () => [play('Test', { on: 'all', roles: played })]).onHosts
   await run.close()
   return causes.map(({ message, severity }) => `${severity === 'warning' ? 'warning' : 'fault'}: ${message}`)
@@ -69,7 +69,7 @@ async function listResourcesOfStatus(file: string, env: Record<string, string>) 
       async perform(run) {
         const steps = await labPlays(words, options)
         await findOutages(run, () => steps).inCluster
-        for (const host of run.hostsIn('all')) {
+        for (const host of run.hosts.inGroup('all')) {
           const played = steps.flatMap(step => step.rolesOn?.(run, host) ?? [])
           for (const { resource } of await evaluateRoles(run, host, played)) found.push([host, resource])
         }

@@ -26,9 +26,9 @@ export interface Outages {
 /** Neither promise rejects. A mistake in a role or manifest is a warning, because the lab may work in spite of it. */
 export function findOutages(run: Run, playsOfUp: PlaysOfUp): Outages {
   // No health probe depends on these facts, but roles read them.
-  run.setFact(serviceSubnetFact, defaultServiceSubnet)
-  for (const { name } of run.lab.hosts) run.setFact(packagesFact(name), undefined)
-  run.setFact(healthOnlyFact, true)
+  run.facts.set(serviceSubnetFact, defaultServiceSubnet)
+  for (const { name } of run.lab.hosts) run.facts.set(packagesFact(name), undefined)
+  run.facts.set(healthOnlyFact, true)
   const steps = (async () => playsOfUp())()
   const rolesOf = async (target: string): Promise<readonly AnyRole[]> =>
     (await steps).flatMap(step => step.rolesOn?.(run, target) ?? [])
@@ -36,7 +36,7 @@ export function findOutages(run: Run, playsOfUp: PlaysOfUp): Outages {
     const found = await Promise.all(targets.map(target => probeHealth(run, target, rolesOf)))
     return toCauses(run, found.flat())
   }
-  const running = run.hostsIn('all').filter(host => run.found.get(host)?.is === 'running')
+  const running = run.hosts.inGroup('all').filter(host => run.hosts.found.get(host)?.is === 'running')
   return { onHosts: causesOf(running), inCluster: causesOf([cluster.name]) }
 }
 
@@ -53,7 +53,7 @@ async function probeHealth(
   })
   try {
     // A host that does not answer is reported separately.
-    const session = target === cluster.name ? undefined : await run.session(target).catch(() => null)
+    const session = target === cluster.name ? undefined : await run.hosts.session(target).catch(() => null)
     if (session === null) return []
     const lists = await Promise.allSettled((await rolesOf(target)).map(role => evaluateRoles(run, target, [role])))
     const mistakes = lists.flatMap(list =>
@@ -63,7 +63,7 @@ async function probeHealth(
       .flatMap(list => (list.status === 'fulfilled' ? list.value : []))
       .flatMap(({ resource: { kind, id, health } }) => (health ? [{ kind, id, ...health }] : []))
     const answers = await probeResources(probes, {
-      session: api => run.api(api),
+      session: api => run.hosts.api(api),
       ...(session && { host: session.connection }),
     })
     const unknown = [...answers.values()].find(answer => answer.is === 'unknown')

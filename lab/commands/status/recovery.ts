@@ -2,7 +2,6 @@
 import { exitCode } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { hasHosts } from '../../../engine/play/context.ts'
-import { offerRecovery } from '../../../engine/play/ending/closing.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { CheckpointStore } from '../../state/checkpoint-store/store.ts'
 import { describeAge } from '../backup/history.ts'
@@ -13,25 +12,27 @@ export async function adviseRecovery(run: Run): Promise<void> {
   const checkpoint = findNewestCheckpoint(run.stateFolder)
   if (checkpoint) {
     const revert = commandFor(run.lab, 'checkpoint', 'revert', checkpoint.name)
-    offerRecovery(run, revert, `newest checkpoint, ${describeAge(Date.now() - checkpoint.time)}`)
+    run.ending.offerRecovery(revert, `newest checkpoint, ${describeAge(Date.now() - checkpoint.time)}`)
   }
   // The advice must not hide the failure itself.
   const backup = await run.gate.newestBackup().catch(() => undefined)
   if (!backup?.file) return
   const restore = commandFor(run.lab, 'restore', backup.file, ...(backup.key ? ['--key', backup.key] : []))
-  offerRecovery(run, restore, `newest backup, ${backup.summary}`)
+  run.ending.offerRecovery(restore, `newest backup, ${backup.summary}`)
 }
 
 /** An image that does not build, or a manifest that is refused, is corrected in its file. */
 function mayBeDamaged(run: Run): boolean {
-  if (!hasHosts(run) || run.heldBy || run.gate.isRestoring) return false
+  if (!hasHosts(run.hosts) || run.heldBy || run.gate.isRestoring) return false
   if (run.options.traits?.buildsLab && hasFailedOutsideLab(run)) return false
-  if (run.failures.size === 0) return [...run.found.values()].some(({ is }) => is === 'running')
-  return [...run.failures].some(([target, exit]) => run.found.has(target) || exit === exitCode.unreachable)
+  if (run.results.failures.size === 0) return [...run.hosts.found.values()].some(({ is }) => is === 'running')
+  return [...run.results.failures].some(
+    ([target, exit]) => run.hosts.found.has(target) || exit === exitCode.unreachable,
+  )
 }
 
 /** Before it came to the hosts, on this machine, or at a line of the user's files. */
-const hasFailedOutsideLab = ({ found, counts, reportedFailures }: Run): boolean =>
+const hasFailedOutsideLab = ({ hosts: { found }, results: { counts }, ending: { reportedFailures } }: Run): boolean =>
   ![...found.keys()].some(host => counts.has(host)) ||
   reportedFailures.every(({ place = '' }) => /^this machine$|:\d+:\d+$/.test(place))
 

@@ -38,7 +38,7 @@ async function runOf({ refusal, request, hasDns = true, isPartial = false }: Tri
   lab.systems = [{ name: 'shop', summary: '', vars: {}, use: () => ({}), ...(request && { request }) }]
   const run = lab.run()
   const dryRunCreate = async () => refusal && Promise.reject(refusal)
-  const reader = { ...expectPresent(await run.api(cluster), 'The cluster').reader, dryRunCreate }
+  const reader = { ...expectPresent(await run.hosts.api(cluster), 'The cluster').reader, dryRunCreate }
   return Object.assign(run, {
     isPartial,
     counts: new Map(),

@@ -58,7 +58,7 @@ export async function readState(run: Run, outages?: Outages): Promise<LabState> 
   // Cluster causes suggest repairs by `up`, which does not manage a manual cluster.
   if (run.lab.manualCluster)
     return { seen, findings, firewalls, causes: [...disks, ...hostOutages, ...findUnfinishedRun(run)] }
-  const onHosts = hostCauses({ ...run.lab, backup: await newestBackup(run) }, run.found, evidence)
+  const onHosts = hostCauses({ ...run.lab, backup: await newestBackup(run) }, run.hosts.found, evidence)
   // For an inactive unit, the cause from the host's state is more specific than its resource's health probe.
   const explained = evidence.hosts.flatMap(({ host, inactive }) => inactive.map(({ unit }) => `${unit} on ${host}`))
   // Reported only if the cluster responds; otherwise they are consequences, or less urgent.
@@ -91,7 +91,7 @@ async function clusterCauses(
   ]
   if (!sendsRequests || nodesUnready(run, seen).length > 0) return listObjectCauses(onHosts)
   const isHealthy = seen.failing.size === 0 && !listObjectCauses(onHosts).some(isError)
-  const { reader } = expectPresent(await run.api(cluster), 'The cluster')
+  const { reader } = expectPresent(await run.hosts.api(cluster), 'The cluster')
   const [network, admission] = await Promise.all([testNetwork(run, reader), testAdmissionWebhooks(run, reader)])
   const causes = [...network.filter(({ part }) => isHealthy || part !== dnsPart), ...admission]
   const systems = isHealthy && causes.length === 0 ? await testSystems(run) : []
@@ -118,7 +118,7 @@ export function listHealthProblems(
 export const listAddonProblems = (seen: ObservedCluster): readonly string[] =>
   seen.addons.flatMap(addon => describeAddonProblem(addon.name, addon) ?? [])
 
-export const unavailableHosts = ({ lab, found }: Run): readonly string[] =>
+export const unavailableHosts = ({ lab, hosts: { found } }: Run): readonly string[] =>
   lab.hosts.flatMap(({ name }) => {
     const { is } = found.get(name) ?? { is: 'absent' }
     return is === 'running' ? [] : [`${name} is ${is}`]
@@ -173,7 +173,7 @@ async function readCluster(
 }
 
 async function readObjects(run: Run, outages?: Outages['inCluster']): Promise<ObservedCluster | UnreadableCluster> {
-  const session = await run.api(cluster)
+  const session = await run.hosts.api(cluster)
   if (session.is === 'absent') return { why: 'There is no cluster.' }
   // A stopped control plane is a state to show, not a failure.
   if (session.is === 'unknown') return { why: `The state of the cluster is unknown: ${session.why}.` }

@@ -1,7 +1,6 @@
 import { AndamioError, exitCode, isError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { adviseUp } from '../../../engine/play/context.ts'
-import { conclude } from '../../../engine/play/ending/closing.ts'
 import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
@@ -58,7 +57,7 @@ async function showStatus(run: Run, playsOfUp: PlaysOfUp | undefined): Promise<v
     'nodes' in state.seen ? [...(await findUnserved(run)), ...findMissingImages(run, state.seen.pods)] : []
   for (const cause of warnings) print(causeLine(cause))
   // Hosts that do not answer were reported with their next steps; the cluster is reported below.
-  if ('exit' in state.seen && run.failures.size > 0) run.failures.set(cluster.name, state.seen.exit)
+  if ('exit' in state.seen && run.results.failures.size > 0) run.results.failures.set(cluster.name, state.seen.exit)
   stopIfFailed(run)
   requireReady(run, state)
   reportWorking(run, [...state.causes, ...warnings])
@@ -66,7 +65,7 @@ async function showStatus(run: Run, playsOfUp: PlaysOfUp | undefined): Promise<v
 
 function reportWorking(run: Run, warnings: readonly Cause[]): void {
   const caveat = warnings.length > 0 ? `, with ${counted(warnings.length, 'warning')} above` : ''
-  conclude(run, `the lab works${caveat}`)
+  run.ending.conclude(`the lab works${caveat}`)
 }
 
 const stateLines = (run: Run, { seen, findings, firewalls, causes }: LabState): readonly Line[] => [
@@ -139,8 +138,8 @@ interface HostState {
 }
 
 function hostData(run: Run, host: string): HostState {
-  if (run.failures.has(host)) return { is: 'unreachable' }
-  const found = run.found.get(host)
+  if (run.results.failures.has(host)) return { is: 'unreachable' }
+  const found = run.hosts.found.get(host)
   if (found?.is === 'unknown') return { is: 'unknown', why: found.why }
   if (found?.is === 'running') return { is: 'running', address: found.address }
   return { is: found?.is ?? 'absent', ...(found?.why === undefined ? {} : { why: found.why }) }
@@ -196,7 +195,7 @@ function podLines(pods: readonly Pod[]): readonly Line[] {
 
 /** Throws `lab-not-ready` if the lab is not healthy. */
 function requireReady(run: Run, state: LabState): void {
-  if (run.lab.hosts.every(({ name }) => run.found.get(name)?.is === 'absent'))
+  if (run.lab.hosts.every(({ name }) => run.hosts.found.get(name)?.is === 'absent'))
     throw new AndamioError(
       {
         code: 'lab-not-ready',

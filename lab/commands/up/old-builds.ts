@@ -57,7 +57,7 @@ export const prepareRegistry = (): Step =>
       const { builds } = await readBuildLog(run.stateFolder)
       if (!host) return
       // If this fails too, the next run finds the disk nearly full.
-      run.setFact(uploadRemovalFact, () => removeUploads(run, host).catch(() => undefined))
+      run.facts.set(uploadRemovalFact, () => removeUploads(run, host).catch(() => undefined))
       // An app's interrupted push may have left an upload, even if no build is old.
       if (!run.lab.apps && withoutNewest(builds).length === 0) return
       if ((await listNearlyFullDisks(run, host, quote(folderOn(run, host)))).length === 0) return
@@ -67,7 +67,7 @@ export const prepareRegistry = (): Step =>
   })
 
 async function removeUploads(run: Run, host: string): Promise<void> {
-  const on = await run.hostWriter(host)
+  const on = await run.hosts.writer(host)
   await on.run(uploadRemovalScript(folderOn(run, host)), { what: 'remove the uploads of a failed push' })
 }
 
@@ -82,7 +82,7 @@ export const removeOldBuilds = (): Step =>
       if (isRestore(run) && !run.options.check)
         return updateBuildLog(run.stateFolder, ({ builds }) => ({ builds: withoutCurrent(run, builds) }))
       const prefix = keyOf({ kind: 'image', id: `${labRegistry.name}/` })
-      const pushes = [...run.changedOn(registry.name)].filter(key => key.startsWith(prefix))
+      const pushes = [...run.results.changedOn(registry.name)].filter(key => key.startsWith(prefix))
       if (pushes.length === 0 || isRestore(run)) return
       const { pushesSinceCollection } = await readBuildLog(run.stateFolder)
       if (pushesSinceCollection + (run.options.check ? pushes.length : 0) >= pushesPerCollection)
@@ -92,18 +92,18 @@ export const removeOldBuilds = (): Step =>
 
 /** From now on, a changed mode gives a new image even if the lab has kept one of an earlier release. */
 async function recordUserImages(run: Run): Promise<void> {
-  if (run.options.check || run.isPartial || run.options.onlyRoles) return
+  if (run.options.check || run.hosts.isPartial || run.options.onlyRoles) return
   const { builds, current = {} } = await readBuildLog(run.stateFolder)
   if (builds.length === 0) return
   const next = { ...current, ...describeUserImages(run.view(registry.name)) }
   if (!isDeepStrictEqual(next, current)) await updateBuildLog(run.stateFolder, () => ({ current: next }))
 }
 
-const hasCollected = (run: Run): boolean => run.changedOn(registry.name).has(keyOf(collection))
+const hasCollected = (run: Run): boolean => run.results.changedOn(registry.name).has(keyOf(collection))
 
 async function collectGarbage(run: Run, hasUploads = false): Promise<void> {
   // The plan for a lab that is stopped or needs a repair cannot know which builds are used.
-  if (hasCollected(run) || run.isPartial || run.options.onlyRoles || hasChangedLab(run)) return
+  if (hasCollected(run) || run.hosts.isPartial || run.options.onlyRoles || hasChangedLab(run)) return
   const { builds } = await readBuildLog(run.stateFolder)
   const unused = await findUnused(run, withoutNewest(withoutCurrent(run, builds)))
   if (unused.length > 0 || hasUploads) await removeBuilds(run, unused, hasUploads)
@@ -125,7 +125,7 @@ const withoutNewest = (builds: readonly Build[]): readonly Build[] =>
 async function findUnused(run: Run, builds: readonly Build[]): Promise<readonly Build[]> {
   if (builds.length === 0) return []
   try {
-    const { reader } = expectPresent(await run.api(cluster), 'The cluster')
+    const { reader } = expectPresent(await run.hosts.api(cluster), 'The cluster')
     const unused = excludeBuilds(builds, [
       ...(await findUsedBuilds(reader, builds)),
       ...findReferencedBuilds(manifestObjects(run.view(cluster.name)), builds),
@@ -133,31 +133,36 @@ async function findUnused(run: Run, builds: readonly Build[]): Promise<readonly 
     ])
     // Skip tags that a user has overwritten. Include missing tags: an interrupted run may have left their layers.
     const ours = unused.map(async build => {
-      const digest = await expectPresent(await run.api(registry), 'The registry').reader.digestOf(build.name, build.tag)
+      const digest = await expectPresent(await run.hosts.api(registry), 'The registry').reader.digestOf(
+        build.name,
+        build.tag,
+      )
       return digest.is === 'absent' || (digest.is === 'present' && digest.state === build.digest) ? [build] : []
     })
     return (await Promise.all(ours)).flat()
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
-    run.remind(`Old builds stay in the registry, because the builds in use could not be determined: ${error.message}`)
+    run.ending.remind(
+      `Old builds stay in the registry, because the builds in use could not be determined: ${error.message}`,
+    )
     return []
   }
 }
 
 async function removeBuilds(run: Run, builds: readonly Build[], hasUploads: boolean): Promise<void> {
   async function runOn(host: string, script: string): Promise<void> {
-    const on = await run.hostWriter(host)
+    const on = await run.hosts.writer(host)
     on.waiting('the removal of old builds', limitSeconds)
     await on.run(script, { what: 'remove old builds', timeoutSeconds: limitSeconds })
   }
   // A kubelet removes unused images when its disk fills, but in a container it sees the whole machine's disk.
-  const nodes = run.lab.provider === 'docker' ? run.hostsIn('cluster') : []
+  const nodes = run.lab.provider === 'docker' ? run.hosts.inGroup('cluster') : []
   const changes = builds.map(
     ({ name, tag }): Change => ({ attribute: `${name}:${tag}`, before: 'unused', after: null, deletes: true }),
   )
   if (hasUploads) changes.push({ attribute: 'uploads', before: 'incomplete', after: null, deletes: true })
   const removal = task(collection, registry, changes, async () => {
-    for (const host of run.hostsIn(labRegistry.group).slice(0, 1))
+    for (const host of run.hosts.inGroup(labRegistry.group).slice(0, 1))
       await runOn(host, registryGcScript(folderOn(run, host), builds))
     await Promise.all(nodes.map(node => runOn(node, nodeGcScript(builds))))
   })
@@ -167,5 +172,6 @@ async function removeBuilds(run: Run, builds: readonly Build[], hasUploads: bool
     playList(run, title, registry.name, false, async () => [{ resource, role: registryRole.name }]),
   )
   stopIfFailed(run)
-  if (!hasCollected(run)) run.remind('Old builds could not be removed: see the warning above. A later run tries again.')
+  if (!hasCollected(run))
+    run.ending.remind('Old builds could not be removed: see the warning above. A later run tries again.')
 }

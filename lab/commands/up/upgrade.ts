@@ -57,7 +57,7 @@ export const prepareUpgrade = (): Step =>
       const upgrade = planUpgrade(version, findings)
       if (!upgrade) return
       throwIf(findUpgradeBlocker(upgrade, findings))
-      if (run.isPartial)
+      if (run.hosts.isPartial)
         throwIf(upgradeImpossible('An upgrade needs every node.', 'Run up once without --limit, --only and --skip.'))
       if (!managesSettings)
         throwIf(
@@ -73,7 +73,7 @@ export const prepareUpgrade = (): Step =>
       if (members.length === 1) run.emit({ type: 'notice', level: 'info', text: downtime })
       await confirm(run, upgrade, losses)
       if (!isResumed) await backup({ volumes: false, occasion: `before the upgrade to ${version}` }).perform(run)
-      run.setFact(upgradeFact, upgrade)
+      run.facts.set(upgradeFact, upgrade)
     },
   })
 
@@ -87,8 +87,10 @@ async function readInstalledVersions(run: Run, etcdMembers: readonly string[]): 
 
 /** A killed upgrade may have left the API down, which the plays repair before any drain. */
 async function checkDrains(run: Run, { outdated }: Upgrade, isResumed: boolean): Promise<readonly HostLoss[]> {
-  const drained = run.hostsIn('cluster').filter(host => host in outdated && shouldDrain(run.view(sharedTarget), host))
-  const api = await run.api(cluster)
+  const drained = run.hosts
+    .inGroup('cluster')
+    .filter(host => host in outdated && shouldDrain(run.view(sharedTarget), host))
+  const api = await run.hosts.api(cluster)
   if (isResumed && api.is !== 'present') return []
   const { blocking, losses } = await findDrainObstacles(
     expectPresent(api, 'The cluster').reader,
@@ -107,7 +109,7 @@ async function checkDrains(run: Run, { outdated }: Upgrade, isResumed: boolean):
 
 async function confirm(run: Run, { version, outdated }: Upgrade, losses: readonly HostLoss[]): Promise<void> {
   const question = `This will upgrade ${Object.keys(outdated).join(', ')} to Kubernetes ${version}. Only a restore can undo it.`
-  if (losses.length > 0) return run.consent(losses, { reason: question })
+  if (losses.length > 0) return run.gate.consent(losses, { reason: question })
   if (run.options.check || run.options.yes) return
   if (await promptYesNo(`${question}\nContinue? (yes/no) `, run.signal)) return
   throw usageError({

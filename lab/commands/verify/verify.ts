@@ -89,7 +89,7 @@ const acceptanceChecks = (choice: Choice): Step =>
     title,
     async perform(run: Run): Promise<void> {
       // These checks stop whole workers.
-      if (choice.disturb) await run.consent(await findPodData(run, 'none'))
+      if (choice.disturb) await run.gate.consent(await findPodData(run, 'none'))
       await withChecks(run, choice, ({ harmless, disruptive }) => {
         // A lab that does not recover from a disruption would fail all later checks.
         const list = withoutRepeats([...harmless, ...disruptive])

@@ -53,9 +53,9 @@ export function credentials(): Step {
           resource: credentialsResource(run, name, store, tokens),
         })),
       )
-      for (const { name, store } of stores) run.setFact(credentialsFact(name), await store.existing())
-      run.setFact(nodesFact, addressesOfNodes(run))
-      run.setFact(ingressAddressesFact, ingressAddresses(run))
+      for (const { name, store } of stores) run.facts.set(credentialsFact(name), await store.existing())
+      run.facts.set(nodesFact, addressesOfNodes(run))
+      run.facts.set(ingressAddressesFact, ingressAddresses(run))
     },
   })
 }
@@ -71,7 +71,7 @@ export function noClients(): Step {
       const files = known.flatMap(system =>
         clientAccessAbsent(labKey(run.lab), system).map(resource => ({ role: system.name, resource })),
       )
-      if (run.isPartial) return
+      if (run.hosts.isPartial) return
       if (!run.options.check) await removeBackgroundForward(run)
       await playResources(run, title, sharedTarget, [
         ...files,
@@ -104,7 +104,7 @@ function credentialsResource(
 
 /** Addresses at which this machine and other nodes reach the nodes. Undefined until all nodes run. */
 function addressesOfNodes(run: Run): readonly string[] | undefined {
-  const found = (run.lab.groups.get('cluster') ?? []).map(node => run.found.get(node))
+  const found = (run.lab.groups.get('cluster') ?? []).map(node => run.hosts.found.get(node))
   const addresses = found.flatMap(node => (node?.is === 'running' ? [node.endpoint.address, node.address] : []))
   return found.every(node => node?.is === 'running') ? [...new Set(addresses)] : undefined
 }
@@ -113,7 +113,7 @@ function addressesOfNodes(run: Run): readonly string[] | undefined {
 function ingressAddresses(run: Run): readonly string[] | undefined {
   const balancer = loadBalancerHostOf(run.view(sharedTarget))
   const hosts = balancer === undefined ? (run.lab.groups.get('workers') ?? []) : [balancer]
-  const found = hosts.map(host => run.found.get(host))
+  const found = hosts.map(host => run.hosts.found.get(host))
   const addresses = found.flatMap(host => (host?.is === 'running' ? [host.endpoint.address] : []))
   return addresses.length === found.length ? addresses : undefined
 }

@@ -58,7 +58,7 @@ test('up keeps a merged context current and down removes it, both as --check pre
   const countChanges = async (step: ReturnType<typeof noClients>) => {
     const runs = [true, false, false].map(check => startRun(check).run)
     for (const run of runs) await step.perform(run)
-    return runs.map(({ counts }) => counts.get('lab')?.changed ?? 0)
+    return runs.map(({ results }) => results.counts.get('lab')?.changed ?? 0)
   }
   expect(await countChanges(updateKubeconfig())).toEqual([2, 2, 0])
   expect(readFileSync(file, 'utf8')).toContain('server: https://198.51.100.8:6443')
@@ -71,5 +71,5 @@ test('up keeps a merged context current and down removes it, both as --check pre
   writeFileSync(file, 'users: [')
   const { run } = startRun()
   expect(mergedContexts(run)).toEqual([])
-  expect(run.reminders).toEqual([expect.stringContaining('delete the entries named andamio-test')])
+  expect(run.ending.reminders).toEqual([expect.stringContaining('delete the entries named andamio-test')])
 })

@@ -40,7 +40,7 @@ export const updateKubeconfig = (): Step =>
       await updateTerminals().perform(run)
       const path = join(run.stateFolder, 'kubeconfig')
       const server = await readServer(path, run.lab.name)
-      if (run.isPartial || server === undefined) return
+      if (run.hosts.isPartial || server === undefined) return
       const file = kubeconfig(run, path)
       const contexts = mergedContexts(run, file)
       if (server === forwardedServer && contexts.length === 0 && (await expiryOf(path)) === null) return
@@ -113,7 +113,7 @@ export function mergedContexts(run: Run, source?: AnyResource): readonly Resourc
     } catch (error) {
       const { message, cause } = failureOf(error)
       const next = source ? 'run up again' : `delete the entries named andamio-${run.lab.name}`
-      run.remind(`${message}: ${cause}. Repair it, and ${next}.`)
+      run.ending.remind(`${message}: ${cause}. Repair it, and ${next}.`)
       return false
     }
   }

@@ -54,7 +54,7 @@ export async function runSsh(
   command: readonly string[],
   { stdio = 'inherit', terminal = false }: { readonly stdio?: StdioOptions; readonly terminal?: boolean },
 ): Promise<void> {
-  const found = run.found.get(host)
+  const found = run.hosts.found.get(host)
   if (found?.is !== 'running') {
     throw new AndamioError(
       { code: 'host-not-running', message: `${host} is not running`, next: adviseUp(run, 'Start it') },
@@ -144,7 +144,7 @@ async function mergeContext(run: Run): Promise<readonly string[]> {
   const kubectl = isOwnedByRoot ? 'sudo kubectl' : 'kubectl'
   if (isOwnedByRoot) {
     const again = `sudo KUBECONFIG=$HOME/.kube/config ${commandFor(run.lab, 'kubeconfig', '--merge')}`
-    run.remind(
+    run.ending.remind(
       `This is root's kubeconfig: without sudo, kubectl does not use the lab. To change that: mkdir -p ~/.kube; touch ~/.kube/config; ${again}`,
     )
   }
@@ -172,7 +172,7 @@ export function needCluster(): Step {
       const [notBuilt, stopped] = [hostsThatAre(run, 'absent'), hostsThatAre(run, 'stopped')]
       const isUnbuilt = notBuilt.length === run.lab.hosts.length
       if (!isUnbuilt && notBuilt.length + stopped.length > 0) throw hostsNotRunning(run, notBuilt, stopped)
-      const session = await run.api(cluster)
+      const session = await run.hosts.api(cluster)
       if (session.is === 'present') return
       throw noCluster(
         run.lab.name,
@@ -192,7 +192,7 @@ export const needAnyHost = (): Step =>
     },
   })
 
-const hostsThatAre = ({ lab, found }: Run, is: 'absent' | 'stopped' | 'running'): readonly string[] =>
+const hostsThatAre = ({ lab, hosts: { found } }: Run, is: 'absent' | 'stopped' | 'running'): readonly string[] =>
   lab.hosts.map(({ name }) => name).filter(name => (found.get(name)?.is ?? 'absent') === is)
 
 function hostsNotRunning(run: Run, notBuilt: readonly string[], stopped: readonly string[]): AndamioError {

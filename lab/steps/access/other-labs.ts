@@ -7,7 +7,7 @@ import { envCommand, portableName } from '../../inventory/selected-inventory.ts'
 const maxLabs = 3
 
 /** Adds to the advice for a lab that does not run: the user may have meant another one. */
-export function withOtherLabs({ lab, found }: Pick<Run, 'lab' | 'found'>, advice: string): string {
+export function withOtherLabs({ lab, hosts: { found } }: Pick<Run, 'lab' | 'hosts'>, advice: string): string {
   if ([...found.values()].some(({ is }) => is === 'running')) return advice
   const others = listLabs().flatMap(other => {
     if (other.key === labKey(lab) || !other.inventory || !existsSync(other.inventory)) return []

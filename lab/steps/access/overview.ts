@@ -1,6 +1,5 @@
 // What a lab consists of, for the end of `up` and of its plan.
 import type { InventoryHost, LabHosts } from '../../../engine/inventory/lab.ts'
-import { summarize } from '../../../engine/play/ending/closing.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { counted, formatNameRanges, gibibytes, truncateList } from '../../../engine/report/text.ts'
 import { sizeToBytes } from '../../../engine/state/layout.ts'
@@ -14,7 +13,7 @@ import { hasCluster } from '../../inventory/own-roles.ts'
 
 export function summarizeLab(run: Run): void {
   const { lab } = run
-  summarize(run, 'hosts', describeHosts(lab))
+  run.ending.summarize('hosts', describeHosts(lab))
   if (!hasCluster(lab)) return
   const view = run.view(pickControlPlane(run))
   // Without a pin, upstream gives a host the newest patch version.
@@ -23,18 +22,17 @@ export function summarizeLab(run: Run): void {
   const { versions, createdWith } = softwareOf(view)
   const runtime = `containerd ${minorOf(createdWith.containerd)}`
   if (lab.manualCluster) {
-    summarize(run, 'cluster', `yours to build, with kubeadm ${version} and ${runtime}`)
+    run.ending.summarize('cluster', `yours to build, with kubeadm ${version} and ${runtime}`)
     return
   }
-  summarize(
-    run,
+  run.ending.summarize(
     'cluster',
     `Kubernetes ${version} with ${runtime} and Flannel ${flannelOf(lab.source, versions.flannel)}`,
   )
   const exports = view.lab.hostsOf('storage').map(host => `${host} exports ${view.lab.varsOf(host, nfsServer).path}`)
-  if (exports.length > 0) summarize(run, 'storage', `${exports.join(', ')}; the nodes mount it with nfs-common`)
+  if (exports.length > 0) run.ending.summarize('storage', `${exports.join(', ')}; the nodes mount it with nfs-common`)
   const names = systemsIn(run).map(({ system }) => system.name)
-  if (names.length > 0) summarize(run, 'runs', names.join(', '))
+  if (names.length > 0) run.ending.summarize('runs', names.join(', '))
 }
 
 /** `cp (2 CPUs, 3 GiB), worker1-3 (each 1 CPU, 2 GiB)`. */

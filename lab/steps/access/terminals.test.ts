@@ -42,7 +42,7 @@ test('a terminal from before the lab gets credentials from up, not from a check,
   await updateKubeconfig().perform(run)
   expect(statSync(credentials).mode & 0o777).toBe(0o400)
   expect(await needsForward(run)).toBe(true)
-  run.found = new Map([['cp', { is: 'stopped' }]])
+  run.hosts.found = new Map([['cp', { is: 'stopped' }]])
   await updateTerminals().perform(run)
   expect(existsSync(credentials)).toBe(false)
 })

@@ -55,10 +55,12 @@ export const updateTerminals = (): Step =>
       if (run.options.check || !listTerminals(run).length) return
       try {
         const advice = await connectTerminal(run, await locateTerminal(run))
-        if (advice.is === 'present') for (const text of advice.state) run.remind(text)
+        if (advice.is === 'present') for (const text of advice.state) run.ending.remind(text)
       } catch (error) {
         run.signal.throwIfAborted()
-        run.remind(`kubectl may not reach the lab: ${failureOf(error).message}. To try again: ${envCommand(run.lab)}`)
+        run.ending.remind(
+          `kubectl may not reach the lab: ${failureOf(error).message}. To try again: ${envCommand(run.lab)}`,
+        )
       }
     },
   })
@@ -110,7 +112,7 @@ const listTerminals = ({ lab }: Run): readonly TerminalLayout[] =>
     .filter(name => name.startsWith(`${lab.name}.`))
     .map(name => terminalLayout(join(terminalsFolder(), name)))
 
-const isControlPlaneOff = ({ lab, found }: Run): boolean =>
+const isControlPlaneOff = ({ lab, hosts: { found } }: Run): boolean =>
   (lab.groups.get(controlPlaneGroup) ?? []).every(host => ['absent', 'stopped'].includes(found.get(host)?.is ?? ''))
 
 const settingsOf = ({ lab, stateFolder }: Run): KubectlSettings => new KubectlSettings(lab.name, stateFolder)

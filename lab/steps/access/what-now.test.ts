@@ -19,8 +19,8 @@ async function noticesOf(variant: string, changed: number, check = false): Promi
     known: { [systemsFact]: systems },
     emit: event => events.push(event),
   })
-  await run.find()
-  for (let i = 0; i < changed; i++) run.count('cp', 'changed')
+  await run.hosts.find()
+  for (let i = 0; i < changed; i++) run.results.count('cp', 'changed')
   await whatNow().perform(run)
   return events.flatMap(event => (event.type === 'notice' ? [event.text] : []))
 }

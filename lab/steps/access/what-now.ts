@@ -1,7 +1,6 @@
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Options } from '../../../engine/play/arguments/options.ts'
 import { hasHosts } from '../../../engine/play/context.ts'
-import { conclude, suggest, summarize } from '../../../engine/play/ending/closing.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import { loopback } from '../../../engine/play/run/ports.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
@@ -28,29 +27,31 @@ export const whatNow = (up?: Options): Step =>
     title: 'Print the next commands',
     async perform(run: Run): Promise<void> {
       const { lab, options } = run
-      if (up) conclude(run, describeOutcome(run, up))
+      if (up) run.ending.conclude(describeOutcome(run, up))
       if (up && options.check) suggestApplying(run, up)
       if (up?.values.app !== undefined) return
-      if (hasCluster(lab)) for (const { use } of systemsIn(run)) if (use.warning) run.remind(use.warning)
-      for (const [label, text] of Object.entries(run.provider.describeTerms?.() ?? {})) summarize(run, label, text, 1)
-      if (![...run.counts].some(([target, { changed }]) => target !== sharedTarget && changed > 0)) return
-      if (!run.isPartial) summarizeLab(run)
+      if (hasCluster(lab)) for (const { use } of systemsIn(run)) if (use.warning) run.ending.remind(use.warning)
+      for (const [label, text] of Object.entries(run.provider.describeTerms?.() ?? {}))
+        run.ending.summarize(label, text, 1)
+      if (![...run.results.counts].some(([target, { changed }]) => target !== sharedTarget && changed > 0)) return
+      if (!run.hosts.isPartial) summarizeLab(run)
       if (options.check || !hasCluster(lab)) return
-      if (run.isPartial) suggest(run, commandFor(lab, 'up'), 'for what was left out, such as the NFS export')
+      if (run.hosts.isPartial)
+        run.ending.suggest(commandFor(lab, 'up'), 'for what was left out, such as the NFS export')
       else await suggestUse(run)
     },
   })
 
-const sumOf = ({ counts }: Run, column: 'changed' | 'unknown'): number =>
+const sumOf = ({ results: { counts } }: Run, column: 'changed' | 'unknown'): number =>
   [...counts.values()].reduce((sum, count) => sum + count[column], 0)
 
 function describeOutcome(run: Run, { values: { app } }: Options): string {
-  const lab = `${run.isPartial ? 'the selected part of ' : ''}the lab "${run.lab.name}"`
+  const lab = `${run.hosts.isPartial ? 'the selected part of ' : ''}the lab "${run.lab.name}"`
   const subject = app === undefined ? lab : `the app ${app}`
   const [changed, unknown] = [sumOf(run, 'changed'), sumOf(run, 'unknown')]
   if (changed + unknown === 0) return `${subject} is up to date`
   if (!run.options.check) return `${subject} is up, after ${counted(changed, 'change')}`
-  if (!hasHosts(run)) return `up would build ${subject}`
+  if (!hasHosts(run.hosts)) return `up would build ${subject}`
   const unread = unknown > 0 ? `; ${counted(unknown, 'setting')} cannot be read yet` : ''
   return `up would make ${counted(changed, 'change')} to ${subject}${unread}`
 }
@@ -60,27 +61,29 @@ function suggestApplying(run: Run, options: Options): void {
   if (sumOf(run, 'changed') + sumOf(run, 'unknown') === 0) return
   const { out, values, extra } = options
   const flags = [...(values.app === undefined ? [] : ['--app', values.app]), ...(extra.update ? ['--update'] : [])]
-  if (out !== undefined) suggest(run, commandFor({}, 'up', '--plan', out), 'to apply this plan')
+  if (out !== undefined) run.ending.suggest(commandFor({}, 'up', '--plan', out), 'to apply this plan')
   // A variable may hold a password.
   else if (!options.var?.length)
-    suggest(run, commandFor({ asked: { ...options, ...run.lab.asked } }, 'up', ...flags), 'to apply this plan')
+    run.ending.suggest(commandFor({ asked: { ...options, ...run.lab.asked } }, 'up', ...flags), 'to apply this plan')
 }
 
 async function suggestUse(run: Run): Promise<void> {
   const { lab } = run
-  if (lab.provider === 'local') suggest(run, commandFor(lab, 'stop'), 'before you log out or shut down', ranks.stop)
-  if (run.provider.bill) suggest(run, commandFor(lab, 'stop'), 'to pay only for the disks', ranks.stop)
-  suggest(run, commandFor(lab, 'status'), 'for the state of hosts and pods', ranks.status)
+  if (lab.provider === 'local')
+    run.ending.suggest(commandFor(lab, 'stop'), 'before you log out or shut down', ranks.stop)
+  if (run.provider.bill) run.ending.suggest(commandFor(lab, 'stop'), 'to pay only for the disks', ranks.stop)
+  run.ending.suggest(commandFor(lab, 'status'), 'for the state of hosts and pods', ranks.status)
   if (lab.manualCluster)
-    return suggest(run, commandFor(lab, 'ssh', pickControlPlane(run)), 'for kubeadm, which you run', ranks.access)
-  if (isTerminalLab(run.stateFolder)) suggest(run, 'kubectl get pods', 'to look around', ranks.kubectl)
-  else suggest(run, envCommand(lab), 'for kubectl and Helm in this terminal', ranks.kubectl)
+    return run.ending.suggest(commandFor(lab, 'ssh', pickControlPlane(run)), 'for kubeadm, which you run', ranks.access)
+  if (isTerminalLab(run.stateFolder)) run.ending.suggest('kubectl get pods', 'to look around', ranks.kubectl)
+  else run.ending.suggest(envCommand(lab), 'for kubectl and Helm in this terminal', ranks.kubectl)
   await summarizeAccess(run)
 }
 
 /** For addresses on this machine, unless they work already. */
 export async function suggestForward(run: Run): Promise<void> {
-  if (!(await isForwardingAll(run))) suggest(run, forwardCommand(run), 'first, for the addresses above', ranks.access)
+  if (!(await isForwardingAll(run)))
+    run.ending.suggest(forwardCommand(run), 'first, for the addresses above', ranks.access)
 }
 
 /** The systems' hints, with an address that works from this machine. */
@@ -94,6 +97,6 @@ async function summarizeAccess(run: Run): Promise<void> {
   const [isDirect, web] = [direct.every(Boolean), await findWebAccess(run)]
   const hints = usageHints(run, isDirect ? address : loopback, web)
   if (hints.length === 0) return
-  summarize(run, 'use', hints.join('\n'), 2)
+  run.ending.summarize('use', hints.join('\n'), 2)
   if (!isDirect || web) await suggestForward(run)
 }

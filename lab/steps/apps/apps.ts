@@ -1,6 +1,5 @@
 import { usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { suggest, summarize } from '../../../engine/play/ending/closing.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import { loopback, toUnprivilegedPort } from '../../../engine/play/run/ports.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
@@ -63,7 +62,8 @@ export const needRunningHosts = (): Step =>
   defineStep({
     title: 'Look for the hosts',
     async perform(run) {
-      if (run.lab.hosts.some(({ name }) => run.found.get(name)?.is !== 'running')) await needPlatform().perform(run)
+      if (run.lab.hosts.some(({ name }) => run.hosts.found.get(name)?.is !== 'running'))
+        await needPlatform().perform(run)
     },
   })
 
@@ -76,7 +76,7 @@ export const buildAhead = (): Step =>
     title: 'Build images',
     async perform(run) {
       const view = run.view(sharedTarget)
-      if (run.options.check || run.isPartial || buildsInLab(view)) return
+      if (run.options.check || run.hosts.isPartial || buildsInLab(view)) return
       const environment = buildEnvironmentOf(run)
       const missing = allImages(view).filter(image => !environment.cache?.has(image))
       // Request the lease early. The push requests it again, and reports a refusal.
@@ -90,7 +90,7 @@ export const appAddresses = (): Step =>
   defineStep({
     title: 'Print the addresses of the apps',
     async perform(run) {
-      if (run.options.check || run.isPartial || !run.lab.apps) return
+      if (run.options.check || run.hosts.isPartial || !run.lab.apps) return
       const view = run.view(sharedTarget)
       // The lab is complete by now: a hint must not fail the run.
       const live = await listServices(run).catch(() => [])
@@ -112,11 +112,11 @@ export const appAddresses = (): Step =>
         ]
         const label = `app ${system.name}`
         const entry = { kind: 'detail', key: label } as const
-        run.emit({ type: 'notice', level: 'info', text: lines.join('\n'), closing: true, entry })
+        run.ending.note(lines.join('\n'), { entry })
         const [best, ...others] = tried.toSorted((one, other) => rankAddress(one) - rankAddress(other))
-        summarize(run, label, best ? describeBest(best, others) : (forwards[0] ?? 'has no address'), 3)
+        run.ending.summarize(label, best ? describeBest(best, others) : (forwards[0] ?? 'has no address'), 3)
         if (best?.browserUrl || best?.isForwarded) await suggestForward(run)
-        suggest(run, commandFor(run.lab, 'logs', system.name), 'for its logs', ranks.logs)
+        run.ending.suggest(commandFor(run.lab, 'logs', system.name), 'for its logs', ranks.logs)
       }
     },
   })
@@ -163,7 +163,7 @@ interface Address {
 
 type TriedAddress = Address & { readonly outcome: Outcome }
 
-const hasChanges = ({ counts }: Run): boolean => [...counts.values()].some(({ changed }) => changed > 0)
+const hasChanges = ({ results: { counts } }: Run): boolean => [...counts.values()].some(({ changed }) => changed > 0)
 
 /** Sends a request to an HTTP address, and warns if it fails. */
 async function tryAddress(run: Run, app: string, address: Address): Promise<TriedAddress> {

@@ -101,7 +101,7 @@ test('an update names the image as long as the lab has the earlier one', async (
     vi.spyOn(partsOfRun(run), 'stored', 'get').mockReturnValue(parts)
     partsOfRun(run).isUpdate = true
     await confirmUpdate(run, parts)
-    return run.reminders
+    return run.ending.reminders
   }
   expect(await planUpdate()).toEqual([expect.stringContaining('replaces the pods of web')])
   await up({ update: true })

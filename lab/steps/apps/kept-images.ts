@@ -7,5 +7,5 @@ export const keepUserImages = (): Step =>
   defineStep({
     title: "Read the lab's builds",
     offline: true,
-    perform: async run => run.setFact(buildLogFact, await readBuildLog(run.stateFolder)),
+    perform: async run => run.facts.set(buildLogFact, await readBuildLog(run.stateFolder)),
   })

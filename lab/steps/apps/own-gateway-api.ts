@@ -24,11 +24,11 @@ export function keepOwnGatewayApi(
       // Later steps report a cluster that does not answer, and refuse CRDs that are not ours.
       if (!(await lookup.catch(() => false))) return
       isKept = true
-      run.setFact(systemsFact, await readAsWritten())
+      run.facts.set(systemsFact, await readAsWritten())
       const text =
         'The cluster has its own Gateway API CRDs, so Gateways stay as written, ' +
         "and the lab's Traefik does not serve them."
-      if (!isReadOnly) run.emit({ type: 'notice', level: 'info', text, closing: true })
+      if (!isReadOnly) run.ending.note(text)
     },
   })
   const manifestsIndex = steps.findIndex(({ roles }) => roles.some(({ name }) => name === manifests.name))
@@ -38,7 +38,7 @@ export function keepOwnGatewayApi(
 
 /** Opens a separate API session, because the run may later replace the control plane. */
 async function isInstalledByHand(run: Run): Promise<boolean> {
-  if (!run.hostsIn(controlPlaneGroup).some(host => run.found.get(host)?.is === 'running')) return false
+  if (!run.hosts.inGroup(controlPlaneGroup).some(host => run.hosts.found.get(host)?.is === 'running')) return false
   const session = await cluster.open(run.reach())
   return session.is === 'present' && hasForeignCrds(session.state.reader).finally(() => session.state.close())
 }

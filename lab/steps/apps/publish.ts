@@ -32,7 +32,7 @@ interface Publication {
 
 /** None in a partial run or a restore. */
 function listPublications(run: Run): readonly Publication[] {
-  if (!run.lab.apps || run.isPartial || isRestore(run)) return []
+  if (!run.lab.apps || run.hosts.isPartial || isRestore(run)) return []
   const apps: readonly AppSystem[] = chosenSystems(run, selectedApp(run.view(sharedTarget))).map(({ system }) => system)
   return apps.flatMap(({ name: app, publications = [] }) => publications.map(([key, name]) => ({ app, key, name })))
 }

@@ -168,9 +168,9 @@ async function applyRule(
 }
 
 /** At most one warning for each kind. An API that fails is left to the other checks. */
-export async function findUnserved(run: Pick<Run, 'lab' | 'api'>): Promise<readonly Warning[]> {
+export async function findUnserved(run: Pick<Run, 'lab' | 'hosts'>): Promise<readonly Warning[]> {
   try {
-    const session = await run.api(cluster)
+    const session = await run.hosts.api(cluster)
     if (session.is !== 'present') return []
     return (await Promise.all(rules.map(rule => applyRule(rule, session.state.reader, run.lab)))).flat()
   } catch (error) {
@@ -184,7 +184,7 @@ export const warnOfUnserved = (): Step =>
     title: 'Look for objects that nothing serves',
     async perform(run: Run): Promise<void> {
       // A plan may be about to install the add-on.
-      if (run.options.check || run.isPartial) return
-      for (const { message, next } of await findUnserved(run)) run.remind(`${message}. ${next}`)
+      if (run.options.check || run.hosts.isPartial) return
+      for (const { message, next } of await findUnserved(run)) run.ending.remind(`${message}. ${next}`)
     },
   })

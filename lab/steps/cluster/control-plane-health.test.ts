@@ -26,7 +26,7 @@ async function check(lab: FakeLab, hosts = ['cp'], changedOn = 'worker1'): Promi
   const status = { phase: 'Running', conditions: [{ type: 'Ready', status: 'True' }] }
   lab.objects.set('api', { apiVersion: 'v1', kind: 'Pod', metadata, spec: { nodeName: 'cp', containers: [] }, status })
   const run = lab.run()
-  const { reader } = expectPresent(await run.api(cluster), 'The cluster')
+  const { reader } = expectPresent(await run.hosts.api(cluster), 'The cluster')
   const until = (_: string, __: number, ask: () => Promise<true | string>) =>
     ask().then(met => met === true || Promise.reject(new Error(met)))
   await checkControlPlane().perform(
@@ -36,7 +36,7 @@ async function check(lab: FakeLab, hosts = ['cp'], changedOn = 'worker1'): Promi
       apiWriter: async () => ({ ...reader, until }),
     }),
   )
-  return run.reminders
+  return run.ending.reminders
 }
 
 test('a run does not succeed while etcd has an alarm', async () => {
@@ -64,7 +64,7 @@ test.each([
   await checkControlPlane().perform(
     Object.assign(run, { counts, hostsIn: () => ['cp'], api: async () => present({ reader }) }),
   )
-  expect(run.reminders).toEqual(reminders)
+  expect(run.ending.reminders).toEqual(reminders)
 })
 
 test.each(['cp', 'cluster'])('after a change of %s, the pod of the previous manifest does not count', async target => {
@@ -105,5 +105,5 @@ test.each([
   const run = new FakeLab().run()
   const view = () => inventoryView(run.lab, 'cp', { [surveyFact]: { leavers: [{ name }] } })
   await remindOfKeys().perform(Object.assign(run, { view, provider: { hostsStay } }))
-  expect(run.reminders).toEqual(reminders)
+  expect(run.ending.reminders).toEqual(reminders)
 })

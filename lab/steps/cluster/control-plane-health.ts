@@ -26,7 +26,7 @@ export const checkControlPlane = (): Step =>
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
-      const hosts = run.options.onlyRoles ? [] : run.hostsIn(controlPlaneGroup)
+      const hosts = run.options.onlyRoles ? [] : run.hosts.inGroup(controlPlaneGroup)
       if (hosts.length === 0) return
       await withPlay(run, title, [cluster.name], async () => {
         await (run.options.check ? remindOfOutage(run) : Promise.all([requireNoAlarm(run), awaitPods(run, hosts)]))
@@ -36,13 +36,15 @@ export const checkControlPlane = (): Step =>
 
 /** Names an unreachable API at the end of a plan, which would otherwise only show a count of unknowns. */
 async function remindOfOutage(run: Run): Promise<void> {
-  const { ok = 0, unknown = 0 } = run.counts.get(cluster.name) ?? {}
+  const { ok = 0, unknown = 0 } = run.results.counts.get(cluster.name) ?? {}
   if (unknown === 0 || ok > 0) return
-  const api = await run.api(cluster)
+  const api = await run.hosts.api(cluster)
   if (api.is !== 'present') return
   await api.state.reader.readiness().catch((error: unknown) => {
     if (!(error instanceof ApiUnreachable)) return
-    run.remind(`${error.message}, so the plan is incomplete. For the cause and its repair: ${commandOf(run, 'status')}`)
+    run.ending.remind(
+      `${error.message}, so the plan is incomplete. For the cause and its repair: ${commandOf(run, 'status')}`,
+    )
   })
 }
 
@@ -51,7 +53,7 @@ export const commandOf = ({ lab }: Run, name: string, ...args: readonly string[]
   commandFor({ asked: { inventory: lab.asked?.inventory } }, name, ...args)
 
 async function requireNoAlarm(run: Run): Promise<void> {
-  const members = run.hostsIn(surveyOf(run.view(cluster.name)).etcd ? etcdGroup : controlPlaneGroup)
+  const members = run.hosts.inGroup(surveyOf(run.view(cluster.name)).etcd ? etcdGroup : controlPlaneGroup)
   if (members.length === 0) return // --limit leaves out the hosts of an external etcd
   const alarm = expectPresent(await readAlarm(readerOf(run.reach()), members), "etcd's alarms")
   if (alarm) throw new AndamioError(alarmFailures[alarm])
@@ -60,7 +62,7 @@ async function requireNoAlarm(run: Run): Promise<void> {
 /** Reads the restart ids of a host's static pods. Until its kubelet is back, the API shows the old pods as Ready. */
 async function readRestartedPods(run: Run, host: string): Promise<readonly { name: string; id: string }[]> {
   // The restarts of an upgrade or a key rotation count as changes of the cluster.
-  if (![host, cluster.name].some(target => run.counts.get(target)?.changed)) return []
+  if (![host, cluster.name].some(target => run.results.counts.get(target)?.changed)) return []
   const pathOf = (component: string): string => `${nodePaths().manifests}/${component}.yaml`
   const answer = await run.reach().readOn(host, filesScript(components.map(pathOf), `^ +${restartAnnotation}: `))
   const files = parseFiles(expectPresent(answer, `The manifests of ${host}`))
@@ -71,7 +73,7 @@ async function readRestartedPods(run: Run, host: string): Promise<readonly { nam
 }
 
 async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
-  const api = await run.apiWriter(cluster, cluster.name)
+  const api = await run.hosts.apiWriter(cluster, cluster.name)
   const restarted = (await Promise.all(hosts.map(host => readRestartedPods(run, host)))).flat()
   const isComponent = ({ metadata: { namespace, labels }, spec }: Pod): boolean =>
     namespace === 'kube-system' && labels?.tier === 'control-plane' && hosts.includes(spec.nodeName ?? '')
@@ -91,7 +93,7 @@ async function awaitPods(run: Run, hosts: readonly string[]): Promise<void> {
     if (problems.length > 0) return problems.join('; ')
     for (const crowded of findCrowdedPods(pods, nodes)) {
       const { namespace = '', name } = crowded.pod.metadata
-      run.remind(
+      run.ending.remind(
         `${describeCrowding(crowded)}. To move it: ${commandOf(run, 'kubectl', '-n', namespace, 'delete', 'pod', name)}`,
       )
     }

@@ -60,7 +60,7 @@ export const overlapIfNewAndSingle = overlapIf(run => !isHighlyAvailable(run.vie
 /** Runs before settings change, because leader election may be turned off only when one control plane is left. */
 export const removeControlPlanes = (): Step =>
   ifSurveyFindsWork(
-    (survey, _, run) => (survey.etcd ?? survey).leavers.length > 0 && !run.isPartial,
+    (survey, _, run) => (survey.etcd ?? survey).leavers.length > 0 && !run.hosts.isPartial,
     inOrder(play('Remove members of the control plane', { on: nodes, roles: [controlPlaneLeave] }), remindOfKeys()),
   )
 
@@ -76,11 +76,11 @@ export const remindOfKeys = (): Step =>
       for (const { name } of (survey.etcd ?? survey).leavers) {
         if (name === '' || view.lab.hostsOf(survey.etcd ? etcdGroup : controlPlaneGroup).includes(name)) continue
         if (view.lab.hostsOf('workers').includes(name))
-          run.remind(
+          run.ending.remind(
             `${name} ${keeps} any snapshots of etcd in /var/backups/andamio, with the Secrets' key. A worker needs none: delete that folder.`,
           )
         else if (run.provider.hostsStay || run.lab.hosts.some(host => host.name === name))
-          run.remind(
+          run.ending.remind(
             `${name} ${keeps} ${keys} and etcd's data. ` +
               'After its removal, run on that host: kubeadm reset; rm -r /etc/kubernetes /var/backups/andamio',
           )
@@ -130,7 +130,7 @@ export const encryptSecrets = (): Step =>
 /** Runs once all clients use the remaining control plane. That host comes last: the survey detects the proxy there. */
 export const removeApiProxy = (): Step =>
   ifSurveyFindsWork(
-    ({ hasProxy }, { lab }, run) => hasProxy && !isHighlyAvailable(lab) && !run.isPartial,
+    ({ hasProxy }, { lab }, run) => hasProxy && !isHighlyAvailable(lab) && !run.hosts.isPartial,
     inOrder(
       play('Remove the API proxy from the workers', { on: 'workers', roles: [apiProxyAbsent] }),
       play('Remove the API proxy from the control plane', { on: controlPlaneGroup, roles: [apiProxyAbsent] }),

@@ -30,14 +30,14 @@ export async function confirmOverwrite(run: Run, blocker: Failure | undefined): 
   const list = `These settings differ from the inventory. An earlier release left them alone:\n${lines.join('\n')}`
   const next = 'Add the settings to keep to the inventory (docs/guides/control-plane.md), then run up --yes.'
   if (run.options.check)
-    run.remind('An earlier release built this lab, so up asks before it first repairs the settings of kubeadm.')
+    run.ending.remind('An earlier release built this lab, so up asks before it first repairs the settings of kubeadm.')
   // A separate prompt, because the run continues after a no.
   const isAgreed =
     run.options.check ||
     run.options.yes ||
     (process.stdin.isTTY && (await promptYesNo(`${list}\nOverwrite them? (yes/no) `, run.signal)))
   if (!isAgreed) return keepManualChanges(run, list, next)
-  await run.consent(
+  await run.gate.consent(
     found
       .filter(({ changes }) => changes.length > 0)
       .map(({ host, changes }) => ({
@@ -53,7 +53,7 @@ export async function confirmOverwrite(run: Run, blocker: Failure | undefined): 
 function keepManualChanges(run: Run, why: string, next: string): false {
   if (isHighlyAvailable(run.view('').lab))
     throw usageError({ code: 'not-confirmed', message: 'No control plane was added', cause: why, next })
-  run.remind(`${why}\nThe settings and certificates of kubeadm were left as they are. ${next}`)
+  run.ending.remind(`${why}\nThe settings and certificates of kubeadm were left as they are. ${next}`)
   return false
 }
 
@@ -64,7 +64,7 @@ async function findDifferences(run: Run, host: string): Promise<readonly Differe
   const roles = run.lab.groups.get(controlPlane.name)?.includes(host) ? [controlPlane] : [kubelet]
   const wanted = await evaluateRoles(run, host, roles)
   const resources = wanted.map(({ resource }) => resource).filter(({ kind }) => settingsKinds.includes(kind))
-  const answers = await probeResources(resources, { session: api => run.api(api) })
+  const answers = await probeResources(resources, { session: api => run.hosts.api(api) })
   const unreadable = [...answers].find(([{ kind }, { is }]) => kind === 'kubelet-settings' && is === 'unknown')
   if (unreadable && !run.options.check)
     return [{ attribute: 'kubelet', before: 'cannot be read', after: "the inventory's" }]

@@ -56,9 +56,9 @@ const askToRemoveHosts = (): Step =>
     title: 'Ask before what has left the inventory is removed',
     async perform(run: Run): Promise<void> {
       const leaving = retiredHosts(run)
-      if (run.isPartial || leaving.length === 0) return
+      if (run.hosts.isPartial || leaving.length === 0) return
       const controlPlanes = run.reach().hostsOf(controlPlaneGroup)
-      if (controlPlanes.every(host => run.found.get(host)?.is === 'absent'))
+      if (controlPlanes.every(host => run.hosts.found.get(host)?.is === 'absent'))
         throw new AndamioError({
           code: 'control-plane-left',
           message: `No host of the group control-plane exists, so your cluster may be on ${leaving.join(' or ')}`,
@@ -75,13 +75,13 @@ function removeUnlistedHosts(): Step {
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
-      if (!run.isPartial && retiredHosts(run).length > 0) await removeRetired(run, title)
+      if (!run.hosts.isPartial && retiredHosts(run).length > 0) await removeRetired(run, title)
     },
   })
 }
 
 /** Whether `up` has prepared all hosts of a manual cluster, so the rest is the user's job. */
-export const isReadyForManualSetup = ({ lab, found, heldBy }: Run): boolean =>
+export const isReadyForManualSetup = ({ lab, heldBy, hosts: { found } }: Run): boolean =>
   lab.manualCluster === true && !heldBy && lab.hosts.every(({ name }) => found.get(name)?.is === 'running')
 
 /** The next step if the cluster is missing or does not work. `action` is passed to `adviseUp`. */

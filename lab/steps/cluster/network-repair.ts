@@ -20,9 +20,9 @@ import { commandOf } from './control-plane-health.ts'
 
 /** Tests the network among the running nodes of this run. */
 export async function readNetwork(run: Run, reader: ClusterReader): Promise<NetworkState> {
-  const hosts = run.hostsIn('cluster').filter(host => run.found.get(host)?.is === 'running')
+  const hosts = run.hosts.inGroup('cluster').filter(host => run.hosts.found.get(host)?.is === 'running')
   const connect = async (host: string, address: string, port: number) =>
-    (await run.session(host)).connection.forward(address, port)
+    (await run.hosts.session(host)).connection.forward(address, port)
   const state = await checkNetwork({ read: run.reach().readOn, connect }, reader, hosts)
   if (state.withoutForwarding)
     run.warnOnce(
@@ -37,11 +37,11 @@ export async function readNetwork(run: Run, reader: ClusterReader): Promise<Netw
 export const canTestNetwork = (run: Run): boolean =>
   !run.options.onlyRoles &&
   !findExcludedApiHost(run, cluster) &&
-  ![...run.counts.values()].some(({ failed }) => failed > 0)
+  ![...run.results.counts.values()].some(({ failed }) => failed > 0)
 
 /** Whether the run has changed a host or the cluster so far, or would have in check mode. */
 export const hasChangedLab = (run: Run): boolean =>
-  [cluster.name, ...run.hostsIn('all')].some(target => run.counts.get(target)?.changed)
+  [cluster.name, ...run.hosts.inGroup('all')].some(target => run.results.counts.get(target)?.changed)
 
 /** Saves a converged run from sending the same requests again at its end. */
 export const runsWithHealthyNetwork = new WeakSet<Run>()
@@ -98,7 +98,7 @@ function nodeNetwork(run: Run): Resource<readonly NodeFault[], ClusterWriter> {
         if (!run.options.check || !hasChangedLab(run)) return present(faults)
         // A worker whose Node was deleted joins again, which removes its bridge.
         const rejoins = (node: string) =>
-          run.counts.get(node)?.changed && !run.hostsIn(controlPlaneGroup).includes(node)
+          run.results.counts.get(node)?.changed && !run.hosts.inGroup(controlPlaneGroup).includes(node)
         const left = faults.filter(fault => !(isStaleBridge(fault) && rejoins(fault.node)))
         return left.every(isStaleBridge) ? present(left) : unknown('the changes above may repair the network')
       },

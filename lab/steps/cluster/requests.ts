@@ -22,7 +22,7 @@ export async function testNetwork(run: Run, reader: ClusterReader): Promise<read
   const next = commandOf(run, 'up')
   return [
     ...faults.map(({ node, why }) => ({ part: `the network of ${node}`, message: `${node} ${why}`, next })),
-    ...(dns && !run.isPartial ? [{ part: dnsPart, message: `Names do not resolve in pods: ${dns}`, next }] : []),
+    ...(dns && !run.hosts.isPartial ? [{ part: dnsPart, message: `Names do not resolve in pods: ${dns}`, next }] : []),
   ]
 }
 
@@ -46,7 +46,7 @@ export async function testAdmissionWebhooks(run: Run, reader: ClusterReader): Pr
 export async function testSystems(run: Run): Promise<readonly FailedRequest[]> {
   const failures = systemsIn(run).map(async ({ system: { name, request } }) => {
     if (!request) return []
-    const nodes = run.hostsIn('cluster')
+    const nodes = run.hosts.inGroup('cluster')
     const results = await Promise.allSettled(nodes.map(node => request(run, node).catch(() => request(run, node))))
     const failed = results.find(result => result.status === 'rejected')
     if (!failed) return []
@@ -62,10 +62,10 @@ async function sendRequests(run: Run, reader: ClusterReader): Promise<readonly F
   const isNetworkVerified = runsWithHealthyNetwork.has(run) && !hasChangedLab(run)
   const [network, admission] = await Promise.all([
     isNetworkVerified ? [] : testNetwork(run, reader),
-    run.isPartial ? [] : testAdmissionWebhooks(run, reader),
+    run.hosts.isPartial ? [] : testAdmissionWebhooks(run, reader),
   ])
   // On a broken network, a system's request would only time out.
-  return [...network, ...admission, ...(run.isPartial || network.length > 0 ? [] : await testSystems(run))]
+  return [...network, ...admission, ...(run.hosts.isPartial || network.length > 0 ? [] : await testSystems(run))]
 }
 
 const title = 'Send requests'
@@ -81,7 +81,7 @@ export const awaitRequests = (): Step =>
     async perform(run: Run): Promise<void> {
       if (run.options.check || !canTestNetwork(run)) return
       await withPlay(run, title, [cluster.name], async () => {
-        const api = await run.apiWriter(cluster, cluster.name)
+        const api = await run.hosts.apiWriter(cluster, cluster.name)
         const limit = hasChangedLab(run) ? limitSeconds.afterChange : limitSeconds.otherwise
         let failed: readonly FailedRequest[] = []
         const tryRequests = async (): Promise<true | string> => {

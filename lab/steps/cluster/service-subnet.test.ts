@@ -30,7 +30,9 @@ function labIn(network: string | undefined, vars: Vars = {}, filtered = '') {
     emit: event => event.type === 'notice' && event.level === 'warning' && warnings.push(event.text),
   })
   if (network)
-    run.found = new Map(hosts.map((host, i) => [host, { ...runningOnLocalhost, address: `${network}.${76 + i}` }]))
+    run.hosts.found = new Map(
+      hosts.map((host, i) => [host, { ...runningOnLocalhost, address: `${network}.${76 + i}` }]),
+    )
   const reach = { ...run.reach(), readOn: async () => present(filtered) }
   run.reach = () => reach
   return {
@@ -73,7 +75,7 @@ test.each([
 
 test("a new lab avoids the networks of its hosts' other cards", async () => {
   const { run, decide } = labIn('10.97.0')
-  run.setFact('addresses of worker', ['10.97.0.77', '10.245.3.4'])
+  run.facts.set('addresses of worker', ['10.97.0.77', '10.245.3.4'])
   expect(await decide()).toBe('172.28.0.0/16')
 })
 

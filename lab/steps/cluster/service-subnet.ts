@@ -41,7 +41,7 @@ export async function publishServiceSubnet(
     const text = `The hosts' network overlaps ${defaultServiceSubnet}, so Services get addresses in ${subnet}.`
     run.emit({ type: 'notice', level: 'info', text })
   }
-  run.setFact(serviceSubnetFact, subnet)
+  run.facts.set(serviceSubnetFact, subnet)
 }
 
 /** Chooses the Service range of a manual cluster, which the user must pass to kubeadm. Throws `network-overlap`. */
@@ -49,14 +49,14 @@ export const adviseServiceSubnet = (): Step =>
   defineStep({
     title: 'Choose the Service range',
     async perform(run: Run): Promise<void> {
-      const existing = await readSubnetFromNodes(run, run.hostsIn('cluster'))
+      const existing = await readSubnetFromNodes(run, run.hosts.inGroup('cluster'))
       const subnet =
         pinnedServiceSubnet(run.view(sharedTarget)) ?? existing ?? chooseServiceSubnet(listUsedNetworks(run))
       const blocker = findOverlaps(run, subnet, subnet === existing).find(isError)
       if (blocker) throw toError(blocker)
       if (subnet !== defaultServiceSubnet)
-        run.remind(`The nodes expect Services in ${subnet}, so kubeadm init needs --service-cidr ${subnet}.`)
-      run.setFact(serviceSubnetFact, subnet)
+        run.ending.remind(`The nodes expect Services in ${subnet}, so kubeadm init needs --service-cidr ${subnet}.`)
+      run.facts.set(serviceSubnetFact, subnet)
     },
   })
 
@@ -67,7 +67,7 @@ export function keepServiceSubnet(run: Run, backup: Pick<Backup, 'file' | 'servi
   if (pinned && pinned !== serviceSubnet) throw new AndamioError(subnetDiffers(serviceSubnet, pinned, file))
   const blocker = findOverlaps(run, serviceSubnet, true).find(isError)
   if (blocker) throw toError(blocker)
-  run.setFact(serviceSubnetFact, serviceSubnet)
+  run.facts.set(serviceSubnetFact, serviceSubnet)
 }
 
 async function readExisting(

@@ -77,7 +77,7 @@ async function surveyBlank({ worker, takeOver = [], protect = false }: BlankCont
       destroy: () => ({ shared: [], hosts: new Map() }),
     },
   })
-  await run.find()
+  await run.hosts.find()
   const reach = run.reach()
   async function readOn(host: string, script: string) {
     if (script === detectForeignNodeScript('test')) return present(worker === 'foreign' ? 'foreign' : '')

@@ -67,16 +67,17 @@ async function publishSurvey(run: Run, hosts: readonly string[]): Promise<void> 
   const isDemoted = survey.leavers.some(
     ({ name }) => run.lab.groups.get('workers')?.includes(name) && !hosts.includes(name),
   )
-  if (run.isPartial && (switchesEndpoint(observed) || isDemoted || survey.resets)) throwIf(needsAllHosts)
+  if (run.hosts.isPartial && (switchesEndpoint(observed) || isDemoted || survey.resets)) throwIf(needsAllHosts)
   const workers = survey.members.length === 0 ? await readHostStates(run, workersOf(run)) : new Map()
   throwIf(findAbandonedControlPlane(run, workers))
   throwIf(findMissingPin(run.view(sharedTarget), survey.version))
   await publishServiceSubnet(run, observed, survey)
-  run.setFact(surveyFact, survey)
+  run.facts.set(surveyFact, survey)
   const isFromEarlierRelease =
     membersOf(observed.controlPlanes, survey).some(({ isAdopted }) => !isAdopted) && survey.members.length === 1
   if (!isFromEarlierRelease) throwIf(repairBlocker)
-  else if (!(await confirmOverwrite(run, repairBlocker))) run.setFact(surveyFact, { ...survey, managesSettings: false })
+  else if (!(await confirmOverwrite(run, repairBlocker)))
+    run.facts.set(surveyFact, { ...survey, managesSettings: false })
   if (survey.isNew) await refuseSecondCluster(run, await findOwnNodes(run, workers))
 }
 
@@ -172,16 +173,16 @@ async function refuseSecondCluster(run: Run, nodes: readonly string[]): Promise<
   if (nodes.length === 0) return
   const lab = { ...run.lab, backup: await run.gate.newestBackup() }
   throwIf(findOrphanedNodes(lab, run.lab.groups.get(controlPlaneGroup) ?? [], nodes, run.options.takeOver ?? []))
-  await run.consent(nodes.map(host => ({ ...foreignNodeLoss, host })))
+  await run.gate.consent(nodes.map(host => ({ ...foreignNodeLoss, host })))
 }
 
 /** Throws `etcd-data-lost` before a vanished control plane is created again, so that its disk can still be put back. */
 export async function refuseLostControlPlane(run: Run): Promise<void> {
   const hosts = [...(run.lab.groups.get(controlPlaneGroup) ?? []), ...etcdHostsOf(run.reach())]
-  const isLost = hosts.some(host => run.takesPart(host)) && hosts.every(host => hasVanished(run, host))
+  const isLost = hosts.some(host => run.hosts.takesPart(host)) && hosts.every(host => hasVanished(run, host))
   // The survey finds out whether a retired host has the cluster.
   if (!isLost || isRestore(run) || retiredHosts(run).length > 0) return
-  const stopped = hadCluster(run) ? workersOf(run).filter(host => run.found.get(host)?.is === 'stopped') : []
+  const stopped = hadCluster(run) ? workersOf(run).filter(host => run.hosts.found.get(host)?.is === 'stopped') : []
   const running = await findOwnNodes(run, await readHostStates(run, workersOf(run)))
   await refuseSecondCluster(run, [...running, ...stopped])
 }

@@ -20,7 +20,7 @@ async function perform(objects: readonly object[], { changedOn = 'cp', check = f
   lab.objects.clear()
   for (const [index, object] of objects.entries()) lab.objects.set(String(index), object as AnyObject)
   const run = lab.run({ check })
-  const { reader } = expectPresent(await run.api(cluster), 'The cluster')
+  const { reader } = expectPresent(await run.hosts.api(cluster), 'The cluster')
   async function until(message: string, _: number, ask: () => Promise<true | string>) {
     const cause = await ask()
     if (cause !== true) throw new AndamioError({ code: 'wait-timeout', message, cause })
@@ -32,7 +32,7 @@ async function perform(objects: readonly object[], { changedOn = 'cp', check = f
       apiWriter: async () => ({ ...reader, until }),
     }),
   )
-  return { reminders: run.reminders, requests: lab.requests }
+  return { reminders: run.ending.reminders, requests: lab.requests }
 }
 
 test.each([

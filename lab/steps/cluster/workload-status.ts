@@ -22,14 +22,14 @@ export const awaitWorkloadStatus = (): Step =>
     plays: [title],
     async perform(run: Run): Promise<void> {
       if (run.options.check || run.options.onlyRoles) return
-      if (!run.hostsIn(controlPlaneGroup).some(host => run.counts.get(host)?.changed)) return
+      if (!run.hosts.inGroup(controlPlaneGroup).some(host => run.results.counts.get(host)?.changed)) return
       await withPlay(run, title, [cluster.name], async () => {
-        const api = await run.apiWriter(cluster, cluster.name)
+        const api = await run.hosts.apiWriter(cluster, cluster.name)
         const isCurrent = async (): Promise<true | string> => (await findStaleStatus(api)) ?? true
         await api.until('the status of the workloads to be current', limitSeconds, isCurrent).catch(error => {
           // A workload whose controller fails, e.g. on a ResourceQuota, must not keep `up` from applying its repair.
           if (!(error instanceof AndamioError) || error.failure.code !== 'wait-timeout') throw error
-          run.remind(
+          run.ending.remind(
             `The workloads may not be ready: ${error.failure.cause}. For the cause: ${commandOf(run, 'status')}`,
           )
         })

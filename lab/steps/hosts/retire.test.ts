@@ -18,7 +18,7 @@ function look(nodes: readonly string[], make: () => readonly Step[] = () => [ret
     roles: [],
     groups: [],
     async perform(run: Run) {
-      run.api = async () =>
+      run.hosts.api = async () =>
         present({ reader, writerFor: () => undefined, roundTrips: () => 0, close: async () => undefined } as never)
     },
   }

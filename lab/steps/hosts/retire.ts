@@ -32,8 +32,8 @@ export function askToRetire(): Step {
       noteNewExport(run)
       const leaving = [...new Set([...retiredHosts(run), ...(await findUnlistedNodesEarly(run))])]
       if (leaving.length === 0) return
-      run.setFact(leavingNodesFact, 'kept')
-      if (run.isPartial) return
+      run.facts.set(leavingNodesFact, 'kept')
+      if (run.hosts.isPartial) return
       await refuseEmptyExport(run)
       await confirmRetirement(run, leaving)
     },
@@ -51,7 +51,7 @@ export function retire(after?: Step): Step {
     groups: after?.groups ?? [],
     plays: [title],
     async perform(run: Run): Promise<void> {
-      if (run.isPartial) return
+      if (run.hosts.isPartial) return
       const { nodes, hosts } = await withPlay(run, title, [cluster.name], async () => {
         // In check mode, the resources around this play report an API that does not answer as unknown.
         const nodes = await findUnlistedNodes(run).catch(error =>
@@ -69,7 +69,8 @@ export function retire(after?: Step): Step {
       })
       stopIfFailed(run)
       if (nodes.length + hosts.length > 0) await after?.perform(run)
-      if (run.provider.hostsStay) for (const node of nodes) run.remind(describeUnchangedHost(node, run.options.check))
+      if (run.provider.hostsStay)
+        for (const node of nodes) run.ending.remind(describeUnchangedHost(node, run.options.check))
       if (hosts.length > 0) await removeRetired(run, 'Remove hosts that have left the inventory')
     },
   }
@@ -77,7 +78,7 @@ export function retire(after?: Step): Step {
 
 async function readAddressChange(run: Run): Promise<AddressChange | undefined> {
   try {
-    const session = await run.api(cluster)
+    const session = await run.hosts.api(cluster)
     return session.is === 'present' ? await findAddressChange(run, session.state.reader) : undefined
   } catch (error) {
     if (run.options.check && error instanceof ApiUnreachable) return undefined
@@ -105,7 +106,7 @@ async function findUnlistedNodesEarly(run: Run): Promise<readonly string[]> {
 }
 
 async function findUnlistedNodes(run: Run): Promise<readonly string[]> {
-  const session = await run.api(cluster)
+  const session = await run.hosts.api(cluster)
   if (session.is !== 'present') return []
   return listUndeclaredNodes(session.state.reader, run.lab.name, keptNodes(run))
 }
@@ -120,14 +121,14 @@ export async function confirmRetirement(run: Run, leaving: readonly string[]): P
   const hosts = retiredHosts(run)
   const nodes = leaving.filter(node => !hosts.includes(node))
   // If the API does not respond now, the drain itself prompts for its losses later.
-  const drains = run
+  const drains = run.hosts
     .api(cluster)
     .then(api => (api.is === 'present' ? findDrainLosses(api.state.reader, leaving, 'yes') : []))
   const [disks, pods] = await Promise.all([findDiskLosses(run, hosts), drains.catch(() => [])])
   const memberships = nodes.map(
     (host): HostLoss => ({ host, what: 'its Node', detail: 'with the access to its volumes', consent: 'yes' }),
   )
-  await run.consent([...disks, ...memberships, ...pods, ...listUserFileLosses(run, hosts)], {
+  await run.gate.consent([...disks, ...memberships, ...pods, ...listUserFileLosses(run, hosts)], {
     reason: `The inventory no longer lists ${leaving.join(', ')}.`,
     next: 'To keep them, list them again, or use an inventory that lists them (--inventory FILE).',
   })

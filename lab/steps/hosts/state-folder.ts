@@ -36,9 +36,9 @@ export function forgetLab({ hostsStay = false } = {}): Step {
   return defineStep({
     title: removal.title,
     async perform(run: Run): Promise<void> {
-      const isRemoved = !run.isPartial && (hostsStay || !hasHosts(run))
+      const isRemoved = !run.hosts.isPartial && (hostsStay || !hasHosts(run.hosts))
       const losses = isRemoved ? listUserFileLosses(run) : []
-      await run.consent(
+      await run.gate.consent(
         losses.map(loss => ({ ...loss, consent: 'none' })),
         { ignoresProtection: true },
       )

@@ -45,7 +45,7 @@ export const installTools = (): Step =>
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
-      if (run.hostsIn('all').every(host => chooseTools(run, run.view(host)).length === 0)) return
+      if (run.hosts.inGroup('all').every(host => chooseTools(run, run.view(host)).length === 0)) return
       const skipped: Skipped[] = []
       // The last part of the role `base`: a new name could be that of a user's role.
       const role = defineRole({
@@ -59,8 +59,7 @@ export const installTools = (): Step =>
         },
       })
       await play(title, { on: 'all', roles: [role] }).perform(run)
-      if (skipped.length > 0)
-        run.emit({ type: 'notice', level: 'info', text: describeSkipped(run, skipped), closing: true })
+      if (skipped.length > 0) run.ending.note(describeSkipped(run, skipped))
     },
   })
 
@@ -68,7 +67,7 @@ export function chooseTools(run: Run, view: RoleView): readonly Tool[] {
   const { provider, source, manualCluster } = run.lab
   const { tools: mode } = view.varsOf(base)
   if (mode === 'never' || (mode === 'auto' && provider === 'static')) return []
-  const found = run.found.get(view.host)
+  const found = run.hosts.found.get(view.host)
   const account = found?.is === 'running' ? found.endpoint.user : 'root'
   const { uid } = view.varsOf(nfsServer)
   const joinsExport = view.groups.includes('storage') && provider !== 'static' && uid !== 0

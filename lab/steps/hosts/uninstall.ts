@@ -1,5 +1,4 @@
 import { usageError } from '../../../engine/errors.ts'
-import { conclude } from '../../../engine/play/ending/closing.ts'
 import { inOrder, play } from '../../../engine/play/plays/play.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
@@ -35,17 +34,16 @@ export function uninstall(): Step {
           ? `To give up your cluster, run kubeadm reset on ${host} first. On a control plane, that deletes etcd with every object.`
           : `Exclude this host: --limit 'all,!${host}'.`
       const checkNode = (host: string) => assertNotForeignNode(run.reach(), host, adviseOn(host))
-      await Promise.all(run.hostsIn('cluster').map(checkNode))
+      await Promise.all(run.hosts.inGroup('cluster').map(checkNode))
       await refuseForeignEtcd(run)
-      const reason = `This removes Kubernetes with all its objects from ${run.hostsIn('all').join(', ')}. Exported data and volumes stay.`
+      const reason = `This removes Kubernetes with all its objects from ${run.hosts.inGroup('all').join(', ')}. Exported data and volumes stay.`
       const losses = await findLosses(run)
-      if (losses.length > 0) await run.consent(losses, { reason, byName: true })
+      if (losses.length > 0) await run.gate.consent(losses, { reason, byName: true })
       else if (!run.options.check) await promptForLabName(run, reason, 'nothing was removed')
       if (hasExternalEtcd(run.reach())) await play('Remove etcd', { on: etcdGroup, roles: [nodeAbsent] }).perform(run)
       await remove.perform(run)
-      const hosts = formatNameRanges(run.hostsIn('all'))
-      conclude(
-        run,
+      const hosts = formatNameRanges(run.hosts.inGroup('all'))
+      run.ending.conclude(
         `Kubernetes ${run.options.check ? 'would be' : 'is'} removed from ${hosts}; exported data and volumes stay`,
       )
     },
@@ -56,12 +54,12 @@ const remainsScript = 'find /etc/kubernetes /var/lib/etcd /var/lib/containerd -t
 
 /** A host that does not answer counts as installed. */
 async function findLosses(run: Run): Promise<readonly HostLoss[]> {
-  const hosts = [...new Set([...run.hostsIn('cluster'), ...run.hostsIn(etcdGroup)])]
+  const hosts = [...new Set([...run.hosts.inGroup('cluster'), ...run.hosts.inGroup(etcdGroup)])]
   const remains = await Promise.all(hosts.map(host => tryReadOn(run, host, remainsScript)))
   const installed = hosts.filter((_, index) => remains[index] !== '')
   return [
     ...installed.map((host): HostLoss => ({ host, what: 'its containers, images and cluster keys', consent: 'yes' })),
     ...(await findEtcdLosses(run, installed)),
-    ...(run.isPartial ? [] : listUserFileLosses(run)),
+    ...(run.hosts.isPartial ? [] : listUserFileLosses(run)),
   ]
 }

@@ -37,7 +37,7 @@ function findKeptTag(run: Run, image: ImageContext): string | undefined {
   const { name } = image
   const isCached = (key: Pick<ImageContext, 'name' | 'tag'>): boolean => imageCacheOf('mirror').has(key)
   const tag = stored?.images[imageId(image)]?.tag
-  const hasRegistry = (run.found.get(registryHostOf(run))?.is ?? 'absent') !== 'absent'
+  const hasRegistry = (run.hosts.found.get(registryHostOf(run))?.is ?? 'absent') !== 'absent'
   return [
     ...(tag && (hasRegistry || isCached({ name, tag })) ? [{ name, tag }] : []),
     ...((run.lab.mirror && readPublishedContents(run.lab.mirror, cacheFolder())?.images) ?? []),

@@ -78,7 +78,7 @@ export const remindOfDefects = (): Step =>
       const kept =
         earlier.length > 0 ? [`These images are not built from the current sources: ${earlier.join(', ')}.`] : []
       if (found.length > 0)
-        run.remind(
+        run.ending.remind(
           [
             'The lab has parts with known defects:',
             ...found.map(text => `- ${text}`),

@@ -15,9 +15,9 @@ http_proxy=$https_proxy curl -sS --connect-timeout 3 -m 5 -o /dev/null -w '%{htt
  */
 export function proxyChecks(run: Run): readonly Check[] {
   const proxyOf = (host: string): unknown => upstreamVarsOf(run.view(host)).proxy
-  const hosts = run
-    .hostsIn('all')
-    .filter(host => run.found.get(host)?.is === 'running' && !run.failures.has(host))
+  const hosts = run.hosts
+    .inGroup('all')
+    .filter(host => run.hosts.found.get(host)?.is === 'running' && !run.results.failures.has(host))
     .filter(host => proxyOf(host) || run.lab.provider === 'docker')
   return [...new Map(hosts.map(host => [JSON.stringify(proxyOf(host)), host])).values()].map(host => ({
     id: `proxy-${host}`,

@@ -53,8 +53,8 @@ test.each([
   async (state, hypervisor, failure, isNamed) => {
     if (state === 'unfinished') recordUnfinishedRun(stateFolder, { advice: 'up', command: 'up', isWhole: true })
     const run = await start(hypervisor, state === 'new' ? 'absent' : 'running')
-    run.reportedFailures.push(failure)
-    expect(run.earlyExitReminders.some(describe => describe()?.text.includes('local.hypervisor'))).toBe(isNamed)
+    run.ending.reportedFailures.push(failure)
+    expect(run.ending.earlyExitReminders.some(describe => describe()?.text.includes('local.hypervisor'))).toBe(isNamed)
   },
 )
 
@@ -63,5 +63,5 @@ test.each([
   ['qemu', 8, 0],
   ['uml', 6, 0],
 ] as const)('hosts of 10 GiB on %s, with %d GiB free, get %d warnings', async (hypervisor, free, count) => {
-  expect((await start(hypervisor, 'stopped', free)).remind).toHaveBeenCalledTimes(count)
+  expect((await start(hypervisor, 'stopped', free)).ending.remind).toHaveBeenCalledTimes(count)
 })

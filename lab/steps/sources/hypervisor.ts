@@ -52,9 +52,10 @@ export function listKernelsToExport(run: LocalLab): readonly MirrorStep[] {
  */
 export async function chooseHypervisor(run: Run, importArchive: () => Promise<void>): Promise<void> {
   const { lab, options } = run
-  const needsStart = (host: string) => ['absent', 'stopped'].includes(run.found.get(host)?.is ?? 'absent')
+  const needsStart = (host: string) => ['absent', 'stopped'].includes(run.hosts.found.get(host)?.is ?? 'absent')
   if (lab.provider !== 'local') return
-  if (!hasHosts(run) || readUnfinishedRun(run.stateFolder)) run.earlyExitReminders.push(() => adviseAfterTimeout(run))
+  if (!hasHosts(run.hosts) || readUnfinishedRun(run.stateFolder))
+    run.ending.remindIfEndedEarly(() => adviseAfterTimeout(run))
   const starting = lab.hosts.filter(({ name }) => lab.selected.includes(name) && needsStart(name))
   if (starting.length === 0) return
   if (findChoice(run).needsTrial && !options.check) {
@@ -68,7 +69,7 @@ export async function chooseHypervisor(run: Run, importArchive: () => Promise<vo
   const sizes = starting.map(({ size }) => String(size.memory))
   const warning =
     findChoice(run).name === 'qemu' && !whyUnsupported() && describeTightMemory(sizes, await availableMemory())
-  if (warning) run.remind(warning)
+  if (warning) run.ending.remind(warning)
 }
 
 /** Also the timeouts of programs on the hosts, such as kubeadm's. */
@@ -82,7 +83,7 @@ function adviseAfterTimeout(run: Run): Description | undefined {
   const isOnQemu = run.lab.hosts.some(
     ({ name }) => recordedHypervisor(labLayout(run.stateFolder).host(name)) === 'qemu',
   )
-  if (!run.reportedFailures.some(isTimeout) || !isOnQemu) return undefined
+  if (!run.ending.reportedFailures.some(isTimeout) || !isOnQemu) return undefined
   return {
     text:
       'If this times out again, QEMU may be too slow on this machine. To change local.hypervisor, with all data, write ' +

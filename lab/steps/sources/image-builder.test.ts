@@ -34,7 +34,7 @@ function runOf(
     },
     provider: strictProvider(found),
   })
-  run.found = new Map(Object.entries(found))
+  run.hosts.found = new Map(Object.entries(found))
   return run
 }
 

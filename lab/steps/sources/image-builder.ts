@@ -1,5 +1,4 @@
 import { AndamioError } from '../../../engine/errors.ts'
-import { reportBlocker } from '../../../engine/play/ending/closing.ts'
 import { failureOf } from '../../../engine/play/ending/stop.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
@@ -31,7 +30,7 @@ export function imageBuilder(): Step {
     async perform(run: Run): Promise<void> {
       await findPlatform(run)
       refuseForeignArchives(run)
-      if (buildsInLab(run.view(sharedTarget))) return run.setFact(builderFact, buildInLab(run))
+      if (buildsInLab(run.view(sharedTarget))) return run.facts.set(builderFact, buildInLab(run))
       if (!(await findArchiveToImport(run))) await requireBuilder(run)
     },
   })
@@ -51,7 +50,7 @@ async function requireBuilder(run: Run): Promise<void> {
   const blocker = await findBuildBlocker(run, images)
   if (blocker === undefined) return warnOfOldBuildah(run, images)
   if (run.options.check) {
-    if (!canInstall(run, blocker)) reportBlocker(run, blocker)
+    if (!canInstall(run, blocker)) run.ending.reportBlocker(blocker)
     return
   }
   // Problems with the hosts are reported first: without hosts nothing is built.

@@ -23,9 +23,11 @@ export const distributeLoadedImages = (): Step =>
       if (run.options.onlyRoles?.includes(nodeImages.name) === false) return
       // The kubelet of a node that was stopped has started its pods by now.
       const restart = commandFor(run.lab, 'kubectl', 'rollout', 'restart', 'KIND/NAME')
-      await distribute(run, run.hostsIn('cluster'), {
+      await distribute(run, run.hosts.inGroup('cluster'), {
         onReplaced: (node, name) =>
-          run.remind(`${node} had an outdated ${shortenName(name)}. If pods there use it, restart them: ${restart}`),
+          run.ending.remind(
+            `${node} had an outdated ${shortenName(name)}. If pods there use it, restart them: ${restart}`,
+          ),
       })
     },
   })
@@ -54,7 +56,7 @@ export async function distribute(
         ? [...(settingsOf?.(host) ?? []), loadedOnNode({ ...record, images }, name => onReplaced?.(host, name))]
         : []),
     ].map(resource => ({ resource, role: nodeImages.name }))
-  const hosts = [...new Set([...nodes, registryHost])].filter(host => run.takesPart(host))
+  const hosts = [...new Set([...nodes, registryHost])].filter(host => run.hosts.takesPart(host))
   await playInBatches(run, title, hosts, { serial: undefined, forks: run.options.forks, on: [], roles: [] }, host =>
     playList(run, title, host, true, async () => listFor(host)),
   )
@@ -74,7 +76,7 @@ async function withoutLost(run: Run, host: string, images: readonly LoadedImage[
   const lost = images.filter(image => links.is === 'absent' || !isStored(links.state, image))
   const names = lost.map(({ name }) => shortenName(name))
   if (names.length > 0)
-    run.remind(
+    run.ending.remind(
       `The lab's registry has lost ${names.join(', ')}, so pods may pull a public image of the same name. ` +
         `Build or load again, or run: ${commandFor(run.lab, 'image', 'remove', ...names)}`,
     )
@@ -85,5 +87,7 @@ async function withoutLost(run: Run, host: string, images: readonly LoadedImage[
 export function remindOfLoadedImages(run: Run): void {
   const names = listLoadedNames(run.stateFolder).map(shortenName)
   if (names.length > 0)
-    run.remind(`The backup lacks your loaded images: ${names.join(', ')}. On new hosts, build or load them again.`)
+    run.ending.remind(
+      `The backup lacks your loaded images: ${names.join(', ')}. On new hosts, build or load them again.`,
+    )
 }

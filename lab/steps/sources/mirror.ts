@@ -68,7 +68,7 @@ export function mirror(): Step {
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
-      run.setFact(buildEnvironmentFact, buildEnvironmentOf(run))
+      run.facts.set(buildEnvironmentFact, buildEnvironmentOf(run))
       await chooseHypervisor(run, () => provideMirror(run, title))
       await provideMirror(run, title)
       if (servesGatewayApi(run.view(sharedTarget))) await provideGatewayCrds(run)
@@ -105,9 +105,9 @@ export const planMirror = (run: Run): Promise<PartsPlan> => planParts(run, wante
 /** In check mode the mirror may not have the CRDs yet; they then stay unknown. */
 async function provideGatewayCrds(run: Run): Promise<void> {
   const folder = await partFolder(cacheFolder(), run.stateFolder, gatewayCrds)
-  if (existsSync(folder)) run.setFact(gatewayCrdsFact, await readCrds(crdsFileIn(folder)))
-  else if (run.lab.source === 'upstream' && (hasHosts(run) || !run.options.check))
-    run.setFact(gatewayCrdsFact, await readCrds(await downloadCrds()))
+  if (existsSync(folder)) run.facts.set(gatewayCrdsFact, await readCrds(crdsFileIn(folder)))
+  else if (run.lab.source === 'upstream' && (hasHosts(run.hosts) || !run.options.check))
+    run.facts.set(gatewayCrdsFact, await readCrds(await downloadCrds()))
 }
 
 /** HAProxy packages, which the lab needs only if it grows. Without them, hosts download from Debian. */
@@ -163,7 +163,7 @@ async function announceBuild(run: Run, steps: readonly MirrorStep[]): Promise<vo
   const isOffline = origins.length > 0 && origins.every(isUnreachable)
   const time =
     toBuild.length > 0 || images.coldSeconds >= minAnnouncedSeconds
-      ? [describeBuildTime(run.lab, toBuild, availableParallelism(), !hasHosts(run) && !isOffline, images)]
+      ? [describeBuildTime(run.lab, toBuild, availableParallelism(), !hasHosts(run.hosts) && !isOffline, images)]
       : []
   const text = [...time, ...describeOrigins(origins)].join(' ')
   if (text === '') return
@@ -240,8 +240,8 @@ export function imagesToBuild(run: Run): readonly ImageContext[] {
 /** All images if the lab's registry does not run yet; none if it does, because it may have them. */
 function imagesOfNewRegistry(run: Run): readonly ImageContext[] {
   const host = registryHost(run)
-  if (host === undefined || !run.takesPart(host)) return []
-  const found = run.found.get(host)?.is ?? 'absent'
+  if (host === undefined || !run.hosts.takesPart(host)) return []
+  const found = run.hosts.found.get(host)?.is ?? 'absent'
   return found === 'absent' ? imagesForLab(run.view(host)).map(image => chooseBuild(run, image)) : []
 }
 
@@ -366,7 +366,9 @@ function mirrorResource(
     const fallback = await planFallback(run, wantedBy(run))
     if (!fallback) throw error
     follow(fallback)
-    run.remind(`The lab has the parts of an earlier release, because the current ones were not built: ${error.message}`)
+    run.ending.remind(
+      `The lab has the parts of an earlier release, because the current ones were not built: ${error.message}`,
+    )
   }
   let isArchiveUnreadable = false
   const isNeeded = async () => !isArchiveUnreadable && (await findArchiveToImport(run)) !== undefined

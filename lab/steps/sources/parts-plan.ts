@@ -110,7 +110,7 @@ function chooseImages(run: Run, sets: readonly PartSet[]): Pick<LabParts, 'image
   const own = isUpdate ? undefined : stored
   const [host] = run.lab.groups.get(labRegistry.group) ?? []
   if (isForOneApp(run) || !host) return { images: own?.images ?? {}, officialImages: own?.officialImages ?? {} }
-  const hasRegistry = (run.found.get(host)?.is ?? 'absent') !== 'absent'
+  const hasRegistry = (run.hosts.found.get(host)?.is ?? 'absent') !== 'absent'
   const { built, official } = listBundledImages(run.view(host))
   const images = built.map(current => {
     const chosen = chooseBuild(run, current)

@@ -4,7 +4,6 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { AndamioError } from '../../../engine/errors.ts'
 import { hasHosts } from '../../../engine/play/context.ts'
-import { resolveWarning, warnAtEnd } from '../../../engine/play/ending/closing.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
@@ -56,7 +55,7 @@ class PartsChoice {
 
   use(parts: PartsInUse | undefined): void {
     this.#inUse = parts
-    this.#run.setFact(softwareFact, parts)
+    this.#run.facts.set(softwareFact, parts)
     followChoice(this.#run.stateFolder, this)
   }
 
@@ -66,7 +65,7 @@ class PartsChoice {
       this.use(this.stored)
     } catch (error) {
       if (!(error instanceof AndamioError) || this.#run.options.traits?.buildsLab) throw error
-      warnAtEnd(this.#run, damageWarning, `${error.message}: ${error.failure.place}. ${error.failure.next}`)
+      this.#run.ending.warn(`${error.message}: ${error.failure.place}. ${error.failure.next}`, { key: damageWarning })
       this.#record = { isDamaged: true }
       this.use(undefined)
     }
@@ -74,7 +73,7 @@ class PartsChoice {
 
   /** After a revert, which has replaced the record. */
   reload(): void {
-    if (this.#record?.isDamaged) resolveWarning(this.#run, damageWarning, 'The revert has replaced parts.json.')
+    if (this.#record?.isDamaged) this.#run.ending.resolveWarning(damageWarning, 'The revert has replaced parts.json.')
     this.#record = { stored: readLabParts(this.#run.stateFolder) }
     this.load()
   }
@@ -90,9 +89,9 @@ export function partsOfRun(run: Run): PartsChoice {
 
 function readStored(run: Run): LabParts | undefined {
   // A first run that has failed before it made hosts leaves a record, but no lab.
-  if (!hasHosts(run) && !existsSync(join(run.stateFolder, 'pki'))) return undefined
+  if (!hasHosts(run.hosts) && !existsSync(join(run.stateFolder, 'pki'))) return undefined
   const record = readLabParts(run.stateFolder)
-  if (!record) return hasHosts(run) ? inferRecord(run) : undefined
+  if (!record) return hasHosts(run.hosts) ? inferRecord(run) : undefined
   if (record.release === thisRelease) return record
   // The sources of images have changed with the release, which is no edit by the user.
   return { ...record, images: Object.fromEntries(Object.entries(record.images).map(([id, { tag }]) => [id, { tag }])) }
@@ -157,7 +156,7 @@ export const recordUpgrade = (): Step =>
   })
 
 /** Whether the steps so far have been applied to the whole lab. */
-const isComplete = (run: Run): boolean => !run.options.check && !run.isPartial && run.failures.size === 0
+const isComplete = (run: Run): boolean => !run.options.check && !run.hosts.isPartial && run.results.failures.size === 0
 
 async function recordSuccess(run: Run): Promise<void> {
   const { chosen } = partsOfRun(run)
@@ -189,7 +188,7 @@ export const imageCacheOf = (source: LabParts['source']): ImageCache =>
 export async function replaceLostImages(run: Run): Promise<void> {
   const { stored, chosen } = partsOfRun(run)
   const [host] = run.lab.groups.get(labRegistry.group) ?? []
-  if (!chosen || !host || !run.takesPart(host)) return
+  if (!chosen || !host || !run.hosts.takesPart(host)) return
   if (Object.values(chosen.images).every(({ tag, sources }) => tag === sources)) return
   const images = { ...chosen.images }
   for (const image of imagesForLab(run.view(host))) {

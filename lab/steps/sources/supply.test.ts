@@ -167,8 +167,8 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
     })
     if (codename) {
       const facts = Promise.resolve({ arch: 'x86_64', os: { id: 'ubuntu', codename } })
-      vi.spyOn(run, 'session').mockResolvedValue({ facts } as never)
-      vi.spyOn(run.found, 'get').mockReturnValue({ is: 'running' } as never)
+      vi.spyOn(run.hosts, 'session').mockResolvedValue({ facts } as never)
+      vi.spyOn(run.hosts.found, 'get').mockReturnValue({ is: 'running' } as never)
     }
     await supply().perform(run)
     expect(sourceOf(run.view('cp')).value?.docker.key).toBe(isStopped ? undefined : key)

@@ -57,8 +57,8 @@ export function supply(): Step {
       if (!run.options.check) await warnOfBrokenProxies(run)
       if (run.lab.source === 'upstream') {
         // `doctor` goes on after a failure here: roles must then see unknown versions, not an undeclared fact.
-        for (const { name } of run.lab.hosts) run.setFact(packagesFact(name), undefined)
-        run.setFact(packageListsFact, undefined)
+        for (const { name } of run.lab.hosts) run.facts.set(packagesFact(name), undefined)
+        run.facts.set(packageListsFact, undefined)
         await provideUpstream(run)
         // The architecture of a virtual machine is only certain once it runs.
         await findPlatform(run)
@@ -66,7 +66,7 @@ export function supply(): Step {
       await replaceLostImages(run)
       await recordParts(run, { hasBooted: true })
       await provideRegistry(run)
-      run.setFact(
+      run.facts.set(
         loadedImagesFact,
         readLoaded(run.stateFolder).images.map(({ name }) => name),
       )
@@ -80,7 +80,7 @@ async function provideUpstream(run: Run): Promise<void> {
   const view = run.view(sharedTarget)
   const origins = originsFrom(run.lab.vars.upstream)
   const controlPlanes = view.lab.hostsOf(controlPlaneGroup)
-  const others = ['cluster', etcdGroup].flatMap(view.lab.hostsOf).filter(host => run.takesPart(host))
+  const others = ['cluster', etcdGroup].flatMap(view.lab.hostsOf).filter(host => run.hosts.takesPart(host))
   const nodeNames = [...new Set([...controlPlanes, ...others])]
   const [platforms, nodes] = await Promise.all([
     Promise.all(run.lab.hosts.map(async ({ name }) => [name, await platformOf(run, name)] as const)),
@@ -91,18 +91,18 @@ async function provideUpstream(run: Run): Promise<void> {
   const installed = findInstalledSource(considered, origins, pinnedVersion(view))
   const needsNothing = installed !== undefined || (nodes.length > 0 && considered.length === 0)
   let packageLists: PackageLists = { kubernetes: undefined, docker: () => undefined, unread: [] }
-  if (needsNothing && !traits?.checksAll) run.setFact(sourceFact, installed && (await renewKeys(run, installed)))
+  if (needsNothing && !traits?.checksAll) run.facts.set(sourceFact, installed && (await renewKeys(run, installed)))
   else if (!(await isOfflineDryRun(run))) {
-    run.setFact(sourceFact, await readUpstream(run))
+    run.facts.set(sourceFact, await readUpstream(run))
     const known = platforms.flatMap(([, platform]) => platform ?? [])
     packageLists = await fetchPackageLists(origins, known, run.signal, desiredVersion(view))
   }
-  run.setFact(packageListsFact, packageLists)
+  run.facts.set(packageListsFact, packageLists)
   const controlPlane = controlPlaneVersion(nodes.slice(0, controlPlanes.length), check)
   const faulty: string[] = []
   for (const [host, platform] of platforms) {
     const chosen = choosePackageVersions(packageLists, { platform, controlPlane })
-    run.setFact(packagesFact(host), chosen)
+    run.facts.set(packagesFact(host), chosen)
     const node = nodes[nodeNames.indexOf(host)]
     const containerd = node && (findKeptContainerd(node) ?? chosen.containerd)
     if (platform && typeof containerd === 'string' && hasAppArmorFault(platform.os.codename, containerd))
@@ -127,8 +127,9 @@ const describeAppArmorFault = (hosts: readonly string[]): string =>
 
 /** Undefined if the host does not run or refuses the login: its own plays report that. */
 async function platformOf(run: Run, host: string): Promise<Platform | undefined> {
-  if (run.found.get(host)?.is !== 'running' || run.failures.has(host) || !run.takesPart(host)) return undefined
-  const session = await run.session(host).catch(() => undefined)
+  if (run.hosts.found.get(host)?.is !== 'running' || run.results.failures.has(host) || !run.hosts.takesPart(host))
+    return undefined
+  const session = await run.hosts.session(host).catch(() => undefined)
   return session?.facts.catch(() => undefined)
 }
 
@@ -150,7 +151,7 @@ export function noSupply(): Step {
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
-      if (run.isPartial) return
+      if (run.hosts.isPartial) return
       await playServer(run, mirrorServerAbsent(run), title)
     },
   })
@@ -161,7 +162,7 @@ async function serve(run: Run): Promise<void> {
   const options = await serveOptions(run)
   const source = options && (await mirrorSource(options).catch(ignoreInCheckMode(run)))
   if (!source) return
-  run.setFact(sourceFact, {
+  run.facts.set(sourceFact, {
     ...source,
     listHaproxyPackages: listHaproxyPackages.bind(null, cacheFolder(), run.stateFolder),
     ...(run.lab.manualCluster && {
@@ -244,7 +245,7 @@ async function provideRegistry(run: Run): Promise<void> {
   const [host] = run.lab.groups.get(labRegistry.group) ?? []
   const address = host && run.view(host).lab.addressOf(host).value
   if (address === undefined) return
-  run.setFact(
+  run.facts.set(
     registryFact,
     run.options.check
       ? await existingRegistryIdentity(run.stateFolder, address)

@@ -35,7 +35,7 @@ export function requestUpdate({ limit, only, skip, out, plan, values }: Options)
     async perform(run: Run): Promise<void> {
       partsOfRun(run).isUpdate = true
       const text = `The update is not complete, and up alone returns to the earlier images. To finish it: ${commandFor(run.lab, 'up', '--update')}`
-      run.earlyExitReminders.push(() => (partsOfRun(run).hasUpdateBegun ? { text } : undefined))
+      run.ending.remindIfEndedEarly(() => (partsOfRun(run).hasUpdateBegun ? { text } : undefined))
     },
   })
 }
@@ -70,7 +70,7 @@ async function listKeptImages(run: Run): Promise<readonly string[]> {
 /** The data that exists only in the pods of systems with a new image. Reads the manifests, as the lab may be stopped. */
 function listPodLosses(run: Run, before: LabParts, after: LabParts): readonly HostLoss[] {
   const ids = changedKeys(tagsOf(before), tagsOf(after))
-  if (ids.length === 0 || !hasHosts(run)) return []
+  if (ids.length === 0 || !hasHosts(run.hosts)) return []
   const view = run.view(sharedTarget)
   const systems = systemImages(systemsOf(view), platformOf(view))
     .filter(({ context }) => ids.includes(imageId(context)))
@@ -85,7 +85,7 @@ function listPodLosses(run: Run, before: LabParts, after: LabParts): readonly Ho
 function listRestartedHosts(run: Run, before: LabParts, after: LabParts): readonly string[] {
   const isReplaced = kernelSteps.some(({ name }) => name in after.parts && before.parts[name] !== after.parts[name])
   return isReplaced
-    ? [...run.found].flatMap(([host, { is }]) => (is === 'running' || is === 'unknown' ? host : []))
+    ? [...run.hosts.found].flatMap(([host, { is }]) => (is === 'running' || is === 'unknown' ? host : []))
     : []
 }
 
@@ -101,7 +101,7 @@ export async function confirmUpdate(run: Run, next: LabParts): Promise<void> {
   const text = `The update restarts ${restarts}, and replaces ${pods.length > 0 ? `the pods of ${pods.join(', ')}` : 'no pod'}.`
   const losses = listPodLosses(run, stored, next)
   const { check, yes } = run.options
-  if (check) run.remind(text)
+  if (check) run.ending.remind(text)
   else if (yes || hosts.length + pods.length === 0) run.emit({ type: 'notice', level: 'info', text })
   else if (losses.length === 0 && !(await promptYesNo(`${text}\nContinue? (yes/no) `, run.signal)))
     throw usageError({
@@ -109,7 +109,7 @@ export async function confirmUpdate(run: Run, next: LabParts): Promise<void> {
       message: 'Nothing was updated',
       next: `Run the same command again and answer yes. ${withoutUpdate}`,
     })
-  await run.consent(losses, { reason: text, next: `Copy these files out first. ${withoutUpdate}` })
+  await run.gate.consent(losses, { reason: text, next: `Copy these files out first. ${withoutUpdate}` })
   partsOfRun(run).hasUpdateBegun = !check
 }
 
@@ -121,11 +121,11 @@ export async function stopForUpdate(run: Run): Promise<void> {
   if (isUpdate) {
     // A backup at the prompt has taken the lease and opened sessions, which would not survive the restart.
     await run.lease?.release()
-    await run.disconnect()
+    await run.hosts.disconnect()
     return stopHosts({ last: 'storage', isRestart: true }).perform(run)
   }
   if (!stored?.release) {
     const restart = `${commandFor(run.lab, 'stop')} && ${commandFor(run.lab, 'up')}`
-    run.remind(`The earlier kernel of ${hosts.join(', ')} may lose writes, and runs until a restart: ${restart}`)
+    run.ending.remind(`The earlier kernel of ${hosts.join(', ')} may lose writes, and runs until a restart: ${restart}`)
   }
 }

@@ -67,7 +67,8 @@ export async function listUpstreamChecks(
   const { lab } = run
   const view = run.view(sharedTarget)
   const origins = originsFrom(lab.vars.upstream)
-  const creates = (group: string): boolean => run.hostsIn(group).some(host => run.found.get(host)?.is === 'absent')
+  const creates = (group: string): boolean =>
+    run.hosts.inGroup(group).some(host => run.hosts.found.get(host)?.is === 'absent')
   const createsNode = creates('cluster') && run.options.onlyRoles === undefined
   // A lab with its own copies of both repositories counts as air-gapped, so public servers are not checked.
   const isAirGapped = vendors.every(vendor => origins[vendor].keyUrl !== upstreamOrigins[vendor].keyUrl)
@@ -118,7 +119,7 @@ export function buildCheck(run: Run): UpstreamCheck {
   }
 }
 
-const isNewLab = (run: Run): boolean => !hasHosts(run) && !run.isPartial
+const isNewLab = (run: Run): boolean => !hasHosts(run.hosts) && !run.hosts.isPartial
 const plannedArchitecture = (run: Run): string => platformOf(run.view(sharedTarget)).split('/')[1] ?? 'amd64'
 
 const boxCheck = (lab: LabHosts, isNeeded: boolean, signal: AbortSignal): UpstreamCheck => ({

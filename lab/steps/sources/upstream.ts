@@ -4,7 +4,6 @@ import { withTimeout } from '../../../engine/connection/failures.ts'
 import { explainRequestError, findProxy } from '../../../engine/connection/proxy.ts'
 import { AndamioError } from '../../../engine/errors.ts'
 import { loadExistingCa } from '../../../engine/pki/authority.ts'
-import { reportBlocker } from '../../../engine/play/ending/closing.ts'
 import { failureOf } from '../../../engine/play/ending/stop.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
@@ -33,7 +32,7 @@ export function needUpstream(): Step {
   return defineStep({
     title: 'Check upstream',
     async perform(run: Run): Promise<void> {
-      for (const host of run.hostsIn('all')) readAccess(run.view(host))
+      for (const host of run.hosts.inGroup('all')) readAccess(run.view(host))
       const { traits, check } = run.options
       if (run.lab.source !== 'upstream' || (!traits?.checksAll && (await isBuilt(run)))) return
       if (!check) await throwIfBlocked(run)
@@ -51,7 +50,7 @@ export function needUpstream(): Step {
       if (traits?.checksAll) return reportChecks(run, results)
       const failure = combine(results.flatMap(({ failures = [] }) => failures))
       if (failure && !check) throw new AndamioError(failure)
-      if (failure) reportBlocker(run, failure)
+      if (failure) run.ending.reportBlocker(failure)
     },
   })
 }
@@ -60,7 +59,7 @@ export function needUpstream(): Step {
 async function warnOfUnsharedProxy(run: Run): Promise<void> {
   const registry = 'registry.k8s.io'
   if (['ec2', 'static'].includes(run.lab.provider) || !(await findProxy(new URL(`https://${registry}`)))) return
-  const accesses = run.hostsIn('cluster').map(host => readAccess(run.view(host)))
+  const accesses = run.hosts.inGroup('cluster').map(host => readAccess(run.view(host)))
   if (accesses.every(({ proxy, registries }) => proxy ?? registries[registry]?.mirror)) return
   const text =
     'This machine uses a proxy, but the hosts pull their images without one. If the network requires it, ' +
@@ -70,7 +69,7 @@ async function warnOfUnsharedProxy(run: Run): Promise<void> {
 
 /** Static hosts exist before their lab does, so for them the lab's CA shows that it was built. */
 async function isBuilt(run: Run): Promise<boolean> {
-  if (run.hostsIn('all').some(host => run.found.get(host)?.is === 'absent')) return false
+  if (run.hosts.inGroup('all').some(host => run.hosts.found.get(host)?.is === 'absent')) return false
   return !run.provider.hostsStay || run.options.check || (await loadExistingCa(run.stateFolder)) !== undefined
 }
 
@@ -97,7 +96,7 @@ export async function isOfflineDryRun(run: Run): Promise<boolean> {
   const result: unknown = await readUpstream(run).catch(error => error)
   run.signal.throwIfAborted()
   if (!(result instanceof UpstreamUnreachable)) return false
-  reportBlocker(run, result.failure)
+  run.ending.reportBlocker(result.failure)
   return true
 }
 
@@ -170,6 +169,6 @@ function reportChecks(run: Run, results: readonly Result[]): void {
     const outcome = failure ? { saw: describe(failure), next: failure.next ?? '' } : { saw: saw ?? '' }
     run.emit({ type: 'check.start', id, title })
     run.emit({ type: 'check.end', id, title, passed: !failure, ...outcome })
-    if (failure) run.count(sharedTarget, 'failed')
+    if (failure) run.results.count(sharedTarget, 'failed')
   }
 }

@@ -199,7 +199,7 @@ const hasVolumes = (run: Run): boolean =>
 
 /** Replaces the volumes that the apps' manifests point elsewhere. The next play reports an API that does not answer. */
 export async function replaceAppVolumes(run: Run, play: string, change?: AddressChange): Promise<void> {
-  const session = hasVolumes(run) ? await run.api(cluster).catch(() => undefined) : undefined
+  const session = hasVolumes(run) ? await run.hosts.api(cluster).catch(() => undefined) : undefined
   const resources = session?.is === 'present' ? await planReplacements(run, session.state.reader, change) : []
   if (resources.length === 0) return
   await playList(run, play, cluster.name, false, async () =>
@@ -216,7 +216,7 @@ export const prepareAppVolumes = (): Step =>
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
-      const [host] = run.hostsIn('storage')
+      const [host] = run.hosts.inGroup('storage')
       const folders = host ? appFolders(run.view(host), selectedApp(run.view(host))) : []
       if (folders.length === 0 && !hasVolumes(run)) return
       await withPlay(run, title, [cluster.name], async () => {

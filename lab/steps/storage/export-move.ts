@@ -40,7 +40,7 @@ export const needExportedData = (): Step =>
 /** Throws `export-moved` if the lab's volumes have their files elsewhere, and the inventory's export has none. */
 export async function refuseEmptyExport(run: Run): Promise<void> {
   const [host] = run.lab.groups.get('storage') ?? []
-  if (host === undefined || !run.takesPart(host) || fillsExport(run)) return
+  if (host === undefined || !run.hosts.takesPart(host) || fillsExport(run)) return
   const { path } = run.view(host).varsOf(nfsServer)
   const { storagePath } = run.view(cluster.name).varsOf(manifests)
   const folders = storagePath === nfsServer.vars.path ? [path] : [path, storagePath]
@@ -53,7 +53,7 @@ export async function refuseEmptyExport(run: Run): Promise<void> {
 
   const left: string[] = []
   await withRetiredHosts(run, async () => {
-    for (const old of run.found.keys())
+    for (const old of run.hosts.found.keys())
       for (const volume of stranded.filter(volume => mayStoreVolume(run, old, volume)))
         if ((await hasFiles(run, old, nfsPathOf(volume))) !== false)
           left.push(`${showVolume(volume)} has its files in ${old}:${nfsPathOf(volume)}`)
@@ -67,7 +67,7 @@ export async function refuseEmptyExport(run: Run): Promise<void> {
     cause: left.join('\n'),
     next: [
       "To keep using these files, put the storage host and nfs-server's path back in the inventory.",
-      run.found.get(host)?.is === 'running'
+      run.hosts.found.get(host)?.is === 'running'
         ? `To move, first copy them to ${host}:${path} (docs/troubleshooting.md#move-the-nfs-export). To start without them: ${touch}`
         : `To move the files, restore those settings too, keep ${host} in the inventory, and run up to start it. ` +
           'Then copy them (docs/troubleshooting.md#move-the-nfs-export).',
@@ -77,10 +77,10 @@ export async function refuseEmptyExport(run: Run): Promise<void> {
 
 /** Some providers do not know the address of a stopped host. */
 function mayStoreVolume(run: Run, host: string, volume: PersistentVolume): boolean {
-  const found = run.found.get(host)
+  const found = run.hosts.found.get(host)
   if (isOnHost(run, volume, host)) return found?.is !== 'absent'
   const hasNoAddress = found?.is === 'unknown' || (found?.is === 'stopped' && found.address === undefined)
-  return hasNoAddress && ![...run.found.keys()].some(other => isOnHost(run, volume, other))
+  return hasNoAddress && ![...run.hosts.found.keys()].some(other => isOnHost(run, volume, other))
 }
 
 export const nfsPathOf = ({ spec }: PersistentVolume): string => spec.nfs?.path ?? ''
@@ -120,11 +120,14 @@ export function removeExportMarkers(run: Run, hosts: readonly string[]): void {
 
 /** Throws `export-lost` if the storage host has vanished from a cluster that still exists, or is being restored. */
 export async function refuseLostExport(run: Run): Promise<void> {
-  const { lab, found } = run
+  const {
+    lab,
+    hosts: { found },
+  } = run
   const isAbsent = (host: string): boolean => found.get(host)?.is === 'absent'
   const host = lab.groups.get('storage')?.find(host => isAbsent(host) && existsSync(exportMarker(run, host)))
   const hasCluster = isRestore(run) || lab.groups.get(controlPlaneGroup)?.some(host => !isAbsent(host))
-  if (host === undefined || !hasCluster || !run.takesPart(host) || fillsExport(run)) return
+  if (host === undefined || !hasCluster || !run.hosts.takesPart(host) || fillsExport(run)) return
   throw new AndamioError({
     code: 'export-lost',
     message: `The storage host ${host} is gone, so its export would start empty`,

@@ -40,17 +40,17 @@ export function nodeFolders(run: Run, host: string): readonly { readonly host: s
 /** Undefined if the API does not answer. */
 export async function listVolumes(run: Run): Promise<readonly PersistentVolume[] | undefined> {
   try {
-    const api = await run.api(cluster)
+    const api = await run.hosts.api(cluster)
     if (api.is === 'unknown') return undefined
     return api.is === 'present' ? await api.state.reader.list<PersistentVolume>(volumeKind) : []
   } catch {
-    await run.closeApi(cluster)
+    await run.hosts.closeApi(cluster)
     return undefined
   }
 }
 
 export function isOnHost(run: Run, volume: PersistentVolume, host: string): boolean {
-  const found = run.found.get(host)
+  const found = run.hosts.found.get(host)
   const address = found?.is === 'unknown' ? undefined : found?.address
   return locateVolume(volume).hosts.some(name => name === host || name === address)
 }
@@ -117,10 +117,10 @@ export async function findDiskLosses(run: Run, hosts: readonly string[]): Promis
 
 /** What etcd loses if these hosts are deleted while they are still members. */
 export async function findEtcdLosses(run: Run, removed: readonly string[]): Promise<readonly HostLoss[]> {
-  const hosts = run.isPartial ? await findEtcdHosts(run.reach()) : etcdHostsOf(run.reach())
+  const hosts = run.hosts.isPartial ? await findEtcdHosts(run.reach()) : etcdHostsOf(run.reach())
   if (!hosts.some(host => removed.includes(host))) return []
   const loss = (what: string, detail: string): HostLoss => ({ host: cluster.name, what, detail, consent: 'yes' })
-  const staying = hosts.filter(host => !removed.includes(host) && run.found.get(host)?.is !== 'absent')
+  const staying = hosts.filter(host => !removed.includes(host) && run.hosts.found.get(host)?.is !== 'absent')
   if (staying.length === 0) return [loss('etcd', 'with every object and Secret of the cluster')]
 
   // Without an answer, every host that exists counts as healthy: the lab may be stopped.

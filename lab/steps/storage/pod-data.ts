@@ -19,7 +19,7 @@ export async function findPodData(
   consent: HostLoss['consent'],
   folders?: readonly string[],
 ): Promise<readonly HostLoss[]> {
-  const { reader } = expectPresent(await run.api(cluster), 'The cluster')
+  const { reader } = expectPresent(await run.hosts.api(cluster), 'The cluster')
   return (await listWorkloads(reader))
     .filter(workload => folders?.some(folder => ownerOf(run.lab.name, folder) === ownerLabelOf(workload)) ?? true)
     .flatMap(workload => podDataLosses(workload))
@@ -35,20 +35,20 @@ export const askToStopNodes = (): Step =>
     title: 'Ask before pods with data are evicted',
     async perform(run: Run): Promise<void> {
       const running = (group: string): readonly string[] =>
-        (run.lab.groups.get(group) ?? []).filter(host => run.found.get(host)?.is === 'running')
-      const nodes = running('cluster').filter(host => run.takesPart(host))
-      const isEvicting = running(controlPlaneGroup).some(host => !run.takesPart(host))
+        (run.lab.groups.get(group) ?? []).filter(host => run.hosts.found.get(host)?.is === 'running')
+      const nodes = running('cluster').filter(host => run.hosts.takesPart(host))
+      const isEvicting = running(controlPlaneGroup).some(host => !run.hosts.takesPart(host))
       if (!run.provider.stop || nodes.length === 0 || !isEvicting) return
 
       const limit = withTimeout(run.signal, lookupLimitSeconds * 1000)
       const losses = await unlessAborted(limit, findEvictionLosses(run, nodes), () => undefined).catch(() => {
         run.signal.throwIfAborted()
-        run.remind(
+        run.ending.remind(
           `The cluster did not answer. If it runs, it evicts the pods of ${nodes.join(', ')} in a few minutes.`,
         )
         return []
       })
-      await run.consent(
+      await run.gate.consent(
         losses.map(loss => ({ ...loss, risk: 'possible' })),
         {
           reason: `After a few minutes, the cluster evicts the pods of ${nodes.join(', ')}.`,
@@ -62,7 +62,7 @@ export const askToStopNodes = (): Step =>
   })
 
 async function findEvictionLosses(run: Run, nodes: readonly string[]): Promise<readonly HostLoss[]> {
-  const api = await run.api(cluster)
+  const api = await run.hosts.api(cluster)
   if (api.is === 'absent') return []
   const { reader } = expectPresent(api, 'The cluster')
   const isEvicted = (pod: Pod): boolean => nodes.includes(pod.spec.nodeName ?? '') && isEvictable(pod)

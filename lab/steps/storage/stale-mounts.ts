@@ -24,7 +24,7 @@ const isMarked = (run: Run, host: string): boolean =>
   existsSync(markerOf(run)) && readFileSync(markerOf(run), 'utf8') === host
 
 /** The storage host, if it is missing from a lab that has a control plane. */
-function findMissingStorage({ lab, found }: Run): string | undefined {
+function findMissingStorage({ lab, hosts: { found } }: Run): string | undefined {
   const isAbsent = (host: string): boolean => found.get(host)?.is === 'absent'
   const hasControlPlane = lab.groups.get(controlPlaneGroup)?.some(host => !isAbsent(host))
   return hasControlPlane ? lab.groups.get('storage')?.find(isAbsent) : undefined

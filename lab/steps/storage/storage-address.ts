@@ -68,7 +68,7 @@ const serverFields = [
 /** Reads only. There is a move only if it is certain that the volumes' files are on the storage host. */
 export async function findAddressChange(run: Run, reader: ClusterReader): Promise<AddressChange | undefined> {
   const [host] = run.lab.groups.get('storage') ?? []
-  if (host === undefined || run.found.get(host)?.is !== 'running') return undefined
+  if (host === undefined || run.hosts.found.get(host)?.is !== 'running') return undefined
   const [live, record] = await Promise.all([reader.list<PersistentVolume>(volumeKind), reader.get<ConfigMap>(journal)])
   const to = run.view(host).lab.addressOf(host).now()
   const unfinished: Move | undefined = record?.data?.change && JSON.parse(record.data.change)
@@ -138,7 +138,7 @@ async function findMoveBlocker(run: Run, host: string, move: Move): Promise<Prob
     .map(nfsPathOf)
   const others = run.lab.hosts
     .map(({ name }) => name)
-    .filter(name => name !== host && run.found.get(name)?.is !== 'absent')
+    .filter(name => name !== host && run.hosts.found.get(name)?.is !== 'absent')
   const [missing, ...exports] = await Promise.all([
     tryReadOn(run, host, sh`for folder in ${[path, ...folders]}; do [ -d "$folder" ] || echo "$folder"; done`),
     ...others.map(name => tryReadOn(run, name, '[ ! -e /var/lib/nfs/etab ] || cut -f 1 /var/lib/nfs/etab')),
@@ -166,7 +166,7 @@ export async function applyAddressChange(
   { move, blocked, former, pinned }: AddressChange,
 ): Promise<void> {
   if (blocked && isError(blocked)) throw toError(blocked)
-  for (const { message, next } of blocked ? [blocked, ...pinned] : pinned) run.remind(`${message}. ${next}`)
+  for (const { message, next } of blocked ? [blocked, ...pinned] : pinned) run.ending.remind(`${message}. ${next}`)
   if (!move) return
   const { host, from, to, volumes, unmoved } = move
   const { apiVersion, kind, ...metadata } = journal
@@ -209,7 +209,7 @@ async function findHungNodes(run: Run, { host, to }: Move): Promise<Problem | un
     *:${path} | *:${path}/*) timeout -s KILL 5 stat -f "$target" >/dev/null 2>&1 || { echo hung; break; } ;;
   esac
 done`
-  const nodes = run.hostsIn('cluster')
+  const nodes = run.hosts.inGroup('cluster')
   const answers = await Promise.all(nodes.map(node => tryReadOn(run, node, script)))
   const hung = nodes.filter((_, index) => answers[index])
   if (hung.length === 0) return undefined
@@ -243,10 +243,10 @@ async function planPodReplacements(run: Run, { from, to, volumes }: Move): Promi
   const reader = await clusterOf(run)
   const declared = manifestObjects(run.view(cluster.name)).map(object => showRef(refOf(object)))
   for (const workload of new Set((await listMountingPods(reader, [], from)).map(showWorkload)))
-    if (!declared.includes(workload)) run.remind(`${workload} names the NFS server ${from}. Change it to ${to}.`)
+    if (!declared.includes(workload)) run.ending.remind(`${workload} names the NFS server ${from}. Change it to ${to}.`)
   const pods = await listMountingPods(reader, volumes)
   const isRecreated = (pod: Pod) => controllerOf(pod) || declared.includes(showWorkload(pod))
-  for (const pod of pods.filter(pod => !isRecreated(pod))) run.remind(describeBarePod(run, pod))
+  for (const pod of pods.filter(pod => !isRecreated(pod))) run.ending.remind(describeBarePod(run, pod))
   return [...new Set(pods.filter(isRecreated).map(showWorkload))].map(workload => ({
     ...podsDeleted(workload, async reader =>
       (await listMountingPods(reader, volumes)).filter(pod => showWorkload(pod) === workload),

@@ -218,7 +218,7 @@ async function loseWorker(sandbox: Sandbox, spare: readonly string[]): Promise<s
   const url = `http://${pickControlPlane(run)}:${nodePort}/`
   await untilAllRespond(run, [url], limitSeconds)
   return whileStopped(run, [{ host, name: 'kubelet' }], async () => {
-    await (await run.hostWriter(host)).run('systemctl kill --signal KILL kubepods.slice', { what: 'end all pods' })
+    await (await run.hosts.writer(host)).run('systemctl kill --signal KILL kubepods.slice', { what: 'end all pods' })
     let fewest = replicas
     const seconds = await sandbox.until(`replacements for the pods on ${host}`, async () => {
       const ready = (await readyEndpoints(sandbox)).filter(name => !lost.includes(name))

@@ -46,7 +46,7 @@ folder=$(mktemp -d -p /var/tmp)
 trap 'rm -rf "$folder"' EXIT
 trap 'exit 143' HUP INT TERM PIPE
 save_snapshot "$folder/etcd.db"`
-    const on = await run.hostWriter(firstEtcdHost(run))
+    const on = await run.hosts.writer(firstEtcdHost(run))
     const lines: string[] = []
     await on.run(script, { what: 'etcdctl snapshot save', timeoutSeconds: 600, onStderrLine: line => lines.push(line) })
     return checkSnapshot(lines.join('\n'), Number(revision))
@@ -72,7 +72,7 @@ export function snapshotTimer(run: Run): Check {
       for (const host of etcdHosts(run)) {
         const script = `${isBelowLimit ? 'systemctl start etcd-snapshot.service || :' : ''}
 echo $(systemctl is-active etcd-snapshot.timer) $(systemctl show --value --property Result etcd-snapshot.service)`
-        const state = await (await run.hostWriter(host)).run(script, { what: 'etcd-snapshot', timeoutSeconds: 1800 })
+        const state = await (await run.hosts.writer(host)).run(script, { what: 'etcd-snapshot', timeoutSeconds: 1800 })
         const advice = `See journalctl -u etcd-snapshot on ${host}, or run up.`
         expect(state.trim() === 'active success', `the timer of ${host} and its last result: ${state}`, advice)
       }
@@ -111,7 +111,7 @@ export const restore: Check = {
   look: run =>
     inSandbox(run, 'restore', async sandbox => {
       const host = firstEtcdHost(run)
-      const on = await run.hostWriter(host)
+      const on = await run.hosts.writer(host)
       const prefix = `/registry/configmaps/${sandbox.namespace}/object-`
       const namesIn = (keys: string) => keysIn(keys).map(key => key.slice(prefix.length).toUpperCase())
       const folder = await mkdtemp(join(tmpdir(), 'andamio-verify-'))
@@ -138,7 +138,7 @@ export const restore: Check = {
 async function backUpEtcd(run: Run, member: HostShell, folder: string): Promise<Backup> {
   const [file, keyFile] = [join(folder, 'backup.tar.age'), join(folder, 'backup.key')]
   await createKey(keyFile)
-  const [key, on] = [await readKey(keyFile), await run.hostWriter(pickControlPlane(run))]
+  const [key, on] = [await readKey(keyFile), await run.hosts.writer(pickControlPlane(run))]
   const identity = parseIdentity(await outputOf(run, on.host, identityScript))
   await writeBackup(file, key, {
     lab: run.lab.name,

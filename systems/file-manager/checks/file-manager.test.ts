@@ -10,7 +10,7 @@ async function checksOf(variant: string, disturb: boolean): Promise<readonly num
   const ends: (() => Promise<void>)[] = []
   const lab = {
     vars: { variant },
-    run: { lab: {}, remind: () => undefined },
+    run: { lab: {}, ending: { remind: () => undefined } },
     atEnd: (end: () => Promise<void>) => ends.push(end),
   }
   const given = lab as unknown as CheckedLab<{ variant: string }>

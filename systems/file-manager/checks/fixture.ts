@@ -88,7 +88,7 @@ export class FileManagerFixture {
       await removeUploadedFiles(this.run, this.variant, names)
     } catch (error) {
       const why = error instanceof Error ? error.message : String(error)
-      this.run.remind(`${names.join(', ')} may be left on the file manager: ${why}`)
+      this.run.ending.remind(`${names.join(', ')} may be left on the file manager: ${why}`)
     }
   }
 }

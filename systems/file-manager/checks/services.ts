@@ -109,7 +109,7 @@ export const imagesAvailable = ({ run }: FileManagerFixture): Check => ({
     const workers = run.lab.groups.get('workers') ?? []
     const summary = await Promise.all(
       workers.map(async worker => {
-        const { connection } = await run.session(worker)
+        const { connection } = await run.hosts.session(worker)
         const stdin = `set -eu\n${images.map(pullIfMissingScript).join('\n')}`
         const { code, stdout, stderr } = await connection.exec('sh -s', {
           stdin,

@@ -35,7 +35,7 @@ export async function removeUploadedFiles(run: Run, variant: Variant, names: rea
     const { host, folder } = sharedStorageLocation(run)
     return runOnHost(run, host, remove(quote(folder)))
   }
-  const session = await run.api(cluster)
+  const session = await run.hosts.api(cluster)
   if (session.is !== 'present') throw new Error('there is no cluster')
   const [pod] = await podsOf(session.state.reader, 'server')
   if (pod?.spec.nodeName === undefined) throw new Error('no server runs')
@@ -43,7 +43,7 @@ export async function removeUploadedFiles(run: Run, variant: Variant, names: rea
 }
 
 async function runOnHost(run: Run, host: string, script: string): Promise<void> {
-  const { connection } = await run.session(host)
+  const { connection } = await run.hosts.session(host)
   const { code, stderr } = await connection.exec('sh -s', { stdin: script, timeoutSeconds: 60 })
   if (code !== 0) throw new Error(`${host}: ${stderr.trim() || `status ${code}`}`)
 }

@@ -111,7 +111,7 @@ export const cluster: readonly Lesson[] = [
         run.startsWith('kubectl ') ? [run.slice('kubectl '.length).replace('=deploy', '=-')] : [],
       )
       expect(commands.length === 2, `the pipeline has ${commands.length} kubectl commands`)
-      const { connection } = await run.session(pickControlPlane(run))
+      const { connection } = await run.hosts.session(pickControlPlane(run))
       /** Why a command refuses these manifests; empty if it does not. */
       const refusal = async (command: string | undefined, text: string): Promise<string> => {
         const stdin = `${kubectlScript(command ?? '')} <<'END'\n${text}\nEND\n`

@@ -183,8 +183,8 @@ export class Rig {
     })
     let error: unknown
     try {
-      await run.refuseNameConflict()
-      await run.find()
+      await run.hosts.refuseNameConflict()
+      await run.hosts.find()
       await step.perform(run)
       // Of the first login, only what goes through the API: the rest needs a host that boots.
       for (const { name } of step.title === hosts().title ? lab.hosts : []) {
@@ -204,7 +204,7 @@ export class Rig {
     const blockers = events.flatMap(event =>
       event.type === 'notice' && event.entry?.kind === 'blocker' ? event.text : [],
     )
-    const earlyExitReminders = run.earlyExitReminders.flatMap(tell => tell() ?? [])
+    const earlyExitReminders = run.ending.earlyExitReminders.flatMap(tell => tell() ?? [])
     return {
       killed: killed.signal.aborted,
       error,
@@ -212,7 +212,7 @@ export class Rig {
       changed,
       contacted,
       calls: this.proxy.calls.slice(before),
-      reminders: [...blockers, ...run.reminders],
+      reminders: [...blockers, ...run.ending.reminders],
       earlyExitReminders,
     }
   }

@@ -60,14 +60,14 @@ export async function runRoles({ lab, provider, stateFolder, check, facts, plays
       return check ? new ReadOnlyConnection(connection) : connection
     },
   })
-  await run.find()
-  for (const [name, value] of Object.entries(facts)) run.setFact(name, value)
+  await run.hosts.find()
+  for (const [name, value] of Object.entries(facts)) run.facts.set(name, value)
   for (const [at, play] of plays.entries()) {
-    if (run.failures.size > 0) break
+    if (run.results.failures.size > 0) break
     const hosts = Object.entries(play)
     await Promise.all(hosts.map(([host, roles]) => playRoles(run, `play ${at + 1}`, host, true, roles)))
   }
-  const roundTrips = run.roundTrips()
+  const roundTrips = run.hosts.roundTrips()
   await run.close()
   return { events: events as readonly Event[], roundTrips }
 }

@@ -149,7 +149,7 @@ export class Doubles implements World {
       ...reach,
       tunnelTo: () => undefined,
       readOn: async (host, script) => {
-        const { is } = run.found.get(host) ?? absent
+        const { is } = run.hosts.found.get(host) ?? absent
         if (is === 'absent') return absent
         return is === 'running' && script.includes(adminConfPath) ? present(this.#adminConf) : unknown('no shell')
       },
@@ -159,7 +159,7 @@ export class Doubles implements World {
   async #join(run: Run): Promise<void> {
     if (run.options.check) return
     const nodes = (await this.#api.list(nodeKind)).map(({ metadata }) => metadata.name)
-    for (const name of run.hostsIn('workers').filter(name => !nodes.includes(name)))
+    for (const name of run.hosts.inGroup('workers').filter(name => !nodes.includes(name)))
       await this.create({ ...nodeKind, metadata: { name, labels: { [labLabel]: run.lab.name } } })
   }
 

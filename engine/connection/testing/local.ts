@@ -2,9 +2,9 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { homedir, userInfo } from 'node:os'
 import type { Duplex } from 'node:stream'
-import { startProgram } from '../process/run.ts'
-import type { Connection, ExecOptions, ExecResult } from './connection.ts'
-import { unreachable } from './failures.ts'
+import { startProgram } from '../../process/run.ts'
+import type { Connection, ExecOptions, ExecResult } from '../connection.ts'
+import { unreachable } from '../failures.ts'
 import {
   asRoot,
   type RunningCommand,
@@ -12,7 +12,7 @@ import {
   throwIfSudoRefused,
   toExitStatus,
   withTimeLimit,
-} from './running-command.ts'
+} from '../running-command.ts'
 
 interface LocalOptions {
   /** Prefix of every command: `['chroot', '/srv/root']`, or an `unshare` with a private root. */

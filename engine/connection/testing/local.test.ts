@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream'
 import { describe, expect, test, vi } from 'vitest'
-import { suiteNeeds } from '../testing/needs.ts'
+import { suiteNeeds } from '../../testing/needs.ts'
 import { connectLocal } from './local.ts'
 
 suiteNeeds('root')
