@@ -56,7 +56,7 @@ const readNetwork = () =>
 async function paste(...sections: readonly number[]): Promise<void> {
   // Each command has a shell of its own, which repeats the page's `env`.
   let env = ''
-  for (const example of sections.flatMap(readSection)) {
+  for (const example of sections.flatMap(section => readSection(section))) {
     const output = await laptop.sh(sh`bash -c ${`${env}\n${example.command}`} 2>&1 || echo "exit $?"`)
     expectShown(example, output)
     const exit = { 'npx andamio up --check': '2', 'andamio status': '70' }[example.command]

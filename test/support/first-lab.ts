@@ -1,4 +1,4 @@
-/** "Your first lab" as a test: the commands of a section, each with the output that the page shows. */
+/** A chapter as a test: the commands of a section, each with the output that the page shows. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
@@ -9,8 +9,8 @@ interface Example {
   readonly shown: string
 }
 
-export function readSection(number: number): readonly Example[] {
-  const sections = readFileSync(join(project, 'docs/getting-started.md'), 'utf8').split(/^## /m)
+export function readSection(number: number, page = 'getting-started.md'): readonly Example[] {
+  const sections = readFileSync(join(project, 'docs', page), 'utf8').split(/^## /m)
   const section = sections.find(text => text.startsWith(`${number}. `)) ?? ''
   const examples = [...section.matchAll(/^\$ (.*)\n((?:(?!\$ |```).*\n)*)/gm)]
   expect(examples, `commands of section ${number}`).not.toEqual([])

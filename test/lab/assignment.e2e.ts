@@ -1,0 +1,69 @@
+/** "Your assignment", typed by an ordinary user, on a project with the habits of a course's programs. */
+import { join } from 'node:path'
+import { expect } from 'vitest'
+import { sh } from '../../engine/shell/sh.ts'
+import { crictlProgram } from '../../mirror/go-modules.ts'
+import { expectShown, readSection } from '../support/first-lab.ts'
+import { firstUp } from '../support/lab-fixture.ts'
+import { say } from '../support/log.ts'
+import { useOrdinaryUser, wholeMirror } from '../support/ordinary-user.ts'
+import { step } from '../support/step.ts'
+
+const user = useOrdinaryUser([...wholeMirror, crictlProgram], 'assignment')
+const folder = join(user.home, 'Prácticas de SD', 'practica')
+
+/** Throws unless the command succeeds. */
+const type = (command: string): Promise<string> => user.sh(sh`cd ${folder}; bash -c ${command} 2>&1`)
+
+async function paste(section: number): Promise<void> {
+  for (const example of readSection(section, 'guides/assignment.md')) {
+    const output = await type(example.command)
+    say(`$ ${example.command}\n${output}`)
+    expectShown(example, output)
+  }
+}
+
+const client = (args: string): Promise<string> => type(`node fileManager.mjs client 127.0.0.1 32002 ${args}`)
+
+async function expectServed(): Promise<void> {
+  expect(await client('download notes.txt')).toBe('My first file')
+  const restarts = await type("npx andamio kubectl get pods -o 'jsonpath={..restartCount}'")
+  expect(restarts).toMatch(/^0( 0)+$/)
+}
+
+step('init describes the project, and its plan has no finding', async () => {
+  // In place of section 1, which the test `package` covers.
+  await user.sh(sh`cp -r test/support/assignment/practica ${folder}; mkdir -p ${folder}/node_modules/.bin
+ln -sf "$PWD/playbooks/lib/cli.mjs" ${folder}/node_modules/.bin/andamio`)
+  await paste(2)
+  expect(await type('npx andamio up --check --strict; [ $? = 2 ]')).not.toMatch(/WARNINGS|WILL NOT WORK/)
+})
+
+step('up builds the lab', () => paste(3), firstUp)
+
+step('the client is served, also after the servers were deleted', () => paste(4))
+
+step('no command disturbs the programs, and the solution gets all points', async () => {
+  expect(await type('npx andamio up')).toContain('Nothing to do')
+  for (const command of ['status', 'verify', 'doctor']) await type(`npx andamio ${command}`)
+  await paste(5)
+  await expectServed()
+})
+
+step('after an edit of the broker, the servers are registered with the new one', async () => {
+  await type('sed -i s/256Mi/300Mi/ broker/deployment.yaml && npx andamio up --app practica')
+  await expectServed()
+})
+
+step('up and status warn of a port on which nothing listens', async () => {
+  await type("sed -i 's/port: 32001,/port: 32001, targetPort: 32000,/' server/service.yaml")
+  for (const command of ['up', 'status'])
+    expect((await type(`npx andamio ${command}`)).replace(/\s+/g, ' ')).toContain(
+      'targetPort 32000, on which nothing listens in 3 of its 3 pods; the program listens on 32001',
+    )
+})
+
+step('down leaves nothing', async () => {
+  await paste(6)
+  await expect.poll(() => user.listProcesses()).toEqual([])
+})
