@@ -24,7 +24,7 @@ const pushes = z.record(z.string(), z.object({ build: z.string(), digest: z.stri
 const fileIn = (stateFolder: string): string => join(stateFolder, 'published-images.json')
 
 /** A corrupt record counts as empty, so the next overwrite is asked for. */
-const readPushes = async (stateFolder: string): Promise<z.infer<typeof pushes>> =>
+export const readPushes = async (stateFolder: string): Promise<z.infer<typeof pushes>> =>
   (await readPrivateJson(fileIn(stateFolder), pushes).catch(() => undefined)) ?? {}
 
 interface Publication {
@@ -56,13 +56,16 @@ export function publishedImage(publication: Publication): Resource<Published, Re
 
   async function read(reader: RegistryReader) {
     const found = await reader.digestOf(name.repository, name.tag)
+    const pushed = (await readPushes(stateFolder))[name.reference]
+    // A lab starts without the internet, unless there is something to push.
+    if (found.is === 'unknown' && pushed?.build === context.tag) return present(pushed)
     if (found.is !== 'present') return found
     const digest = found.state
     if (wasPushed) {
       wasPushed = false
       await record(digest)
+      return present({ digest, build: context.tag })
     }
-    const pushed = (await readPushes(stateFolder))[name.reference]
     const build = pushed?.digest === digest ? pushed.build : null
     const isCurrent = build === context.tag || (await publication.findDigest()) === digest
     return present({ digest, build: isCurrent ? context.tag : build })

@@ -118,7 +118,7 @@ const pausedSeconds = 20
 /** Time for an operator to create what a rejected Gateway lacks, such as its certificate. */
 const rejectedSeconds = 20
 
-/** Time for an NFS server that is still starting, after a mount has failed. */
+/** Time for an NFS server that is still starting. The first mount that fails after it ends the wait. */
 const mountSeconds = 60
 
 /** Follows the objects of one wait: shows each fault when it appears, and fails when waiting cannot help. */
@@ -136,8 +136,8 @@ class Rollout {
   readonly #stalled = new Map<Declared, number>()
   /** Since when only Gateways and routes have been left, one of them rejected. */
   #rejectedSince: number | undefined
-  /** The failed mount that a wait found at its start, which may have been corrected since, and when the next failed. */
-  readonly #mounts = new Map<Declared, { readonly earlier: string | undefined; since?: number }>()
+  /** The last failed mount, and since when mounts fail. One from before the wait may have been corrected since. */
+  readonly #mounts = new Map<Declared, { earlier: string | undefined; since?: number }>()
   #hasFreedCapacity = false
 
   constructor(on: ClusterWriter, objects: readonly Declared[], wait: WaitOptions) {
@@ -253,6 +253,7 @@ class Rollout {
     const why = `pod ${pod.metadata.name} ${failed.message}`
     if (this.#isNew(declared, /mount/)) this.#warn(`${declared.id}: ${why}`)
     if (failed.attempt === state.earlier) return
+    state.earlier = failed.attempt
     state.since ??= performance.now()
     if (performance.now() - state.since >= mountSeconds * 1000) throw failure(declared, why, [], mountAdvice)
   }

@@ -5,7 +5,7 @@ import { Late } from '../../engine/resource/late.ts'
 import { kindOf } from '../api/kinds.ts'
 import { type AnyObject, keyOf, type ObjectRef } from '../api/objects.ts'
 import type { ClusterIps, Document } from './catalog.ts'
-import { type FieldPath, isMapping, type ParsedObject } from './read/parsed.ts'
+import { type FieldPath, fieldAt, isMapping, type ParsedObject } from './read/parsed.ts'
 
 /** What takes the place of a text. `public` is where this machine reaches the NodePorts of that host. */
 export type Address = { readonly host: string } | { readonly public: string } | { readonly service: ObjectRef }
@@ -27,7 +27,11 @@ function patternOf(text: string): string {
 }
 
 /** Replaces all texts in one pass. Where two begin at the same place, the longer one wins. */
-export function replaceTexts(value: string, texts: readonly string[], replace: (text: string) => string): string {
+export function replaceTexts(
+  value: string,
+  texts: readonly string[],
+  replace: (text: string, offset: number) => string,
+): string {
   if (!texts.some(text => value.includes(text))) return value
   const patterns = texts.toSorted((one, other) => other.length - one.length).map(patternOf)
   return value.replace(new RegExp(patterns.join('|'), 'g'), replace)
@@ -55,18 +59,37 @@ const isIdentifier = (path: FieldPath): boolean =>
   path.some(key => ['labels', 'matchLabels', 'selector'].includes(String(key))) ||
   (path[0] !== 'data' && /^(name|namespace|image|[a-z]+(Class)?Name)$/.test(String(path.at(-1))))
 
-/** Replaces the texts that stand for addresses. A Service keeps those of Services, such as its own `clusterIP`. */
+/** A key may end with a port, to tell two uses of one address apart. Only the address is replaced. */
+export function splitKey(key: string): { readonly text: string; readonly port?: string } {
+  const [, text, port] = /^(.+)[ :](\d{2,5})$/.exec(key) ?? []
+  return text && port ? { text, port } : { text: key }
+}
+
+/** Replaces the keys that stand for addresses. A Service keeps those of Services, such as its own `clusterIP`. */
 export function replaceAddresses(
   object: AnyObject,
   replacements: Replacements,
-  replace: (text: string, path: FieldPath) => string,
+  replace: (key: string) => string,
 ): AnyObject {
-  const texts = [...replacements].flatMap(([text, address]) =>
-    kindOf(object) === 'Service' && 'service' in address ? [] : text,
-  )
-  return mapStrings(object, (value, path) =>
-    isIdentifier(path) ? value : replaceTexts(value, texts, text => replace(text, path)),
-  )
+  const keys = [...replacements]
+    .filter(([, address]) => !(kindOf(object) === 'Service' && 'service' in address))
+    .map(([key]) => ({ key, ...splitKey(key) }))
+    .sort((one, other) => Number(other.port !== undefined) - Number(one.port !== undefined))
+  return mapStrings(object, (value, path) => {
+    if (isIdentifier(path)) return value
+    return replaceTexts(
+      value,
+      keys.map(({ text }) => text),
+      (text, offset) => {
+        // In a list of arguments, the port is the next one.
+        const index = path.at(-1)
+        const next = typeof index === 'number' ? (fieldAt(object, [...path.slice(0, -1), index + 1]) ?? '') : ''
+        const [, port] = /^[\s:"']+(\d+)/.exec(`${value.slice(offset + text.length)} ${next}`) ?? []
+        const found = keys.find(one => one.text === text && (one.port ?? port) === port)
+        return found ? replace(found.key) : text
+      },
+    )
+  })
 }
 
 interface HostAddresses {

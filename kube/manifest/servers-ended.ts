@@ -7,8 +7,9 @@ import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { brokerAnnotation, type Calls, findCalls } from './callers.ts'
 import type { Catalog, Declared } from './catalog.ts'
-import { podDataLosses } from './losses.ts'
+import { findTerminatingClaimLosses, podDataLosses } from './losses.ts'
 import { manifest } from './manifest.ts'
+import { storesOf } from './mounts.ts'
 import { fieldAt } from './read/parsed.ts'
 
 const limitSeconds = 300
@@ -20,28 +21,39 @@ type Running = readonly { readonly id: string; readonly loses: readonly Loss[] }
  * A server registers only at its start, and goes on sending heartbeats to a new broker, which a course's broker does
  * not survive. So the servers' Deployments are deleted before their broker's pods are replaced, and applied afterwards.
  */
-function serversEnded(app: string, { callers, called }: Calls, catalog: Catalog): Resource<Running, ClusterWriter> {
+function serversEnded(
+  app: string,
+  { callers, called }: Calls,
+  catalog: Catalog,
+  isRestart = false,
+): Resource<Running, ClusterWriter> {
   const compare = async (reader: ClusterReader, declared: Declared) => {
     const { probe } = manifest(declared, catalog)
     const found = probe.of === 'api' ? await probe.read(reader) : absent
     return found.is === 'present' ? found.state : undefined
   }
   async function read(reader: ClusterReader): Promise<Running> {
-    const brokers = await Promise.all(called.map(broker => compare(reader, broker)))
+    const compareAll = async (all: readonly Declared[]) =>
+      isRestart ? [] : Promise.all(all.map(declared => compare(reader, declared)))
+    const brokers = await compareAll(called)
     const getsNewPods = brokers.some(
       broker => !broker || broker.differs.some(({ attribute }) => /^(object$|spec\.template\.)/.test(attribute)),
     )
-    if (!getsNewPods) return []
+    if (!getsNewPods && !isRestart) return []
     const [servers, live] = await Promise.all([
-      Promise.all(callers.map(server => compare(reader, server))),
+      compareAll(callers),
       Promise.all(callers.map(({ ref }) => reader.find(ref))),
     ])
     // The run will end at that refusal, with the old pods in place.
     if ([...brokers, ...servers].some(comparison => comparison?.refusal)) return []
-    return callers.flatMap(({ id }, index) => {
+    const running = callers.map(async ({ id }, index) => {
       const [object, { differs = [] } = {}] = [live[index], servers[index]]
-      return object ? { id, loses: [...differs.flatMap(({ loses = [] }) => loses), ...podDataLosses(object)] } : []
+      if (!object) return []
+      const ofUpdate = differs.flatMap(({ loses = [] }) => loses)
+      const ofPods = podDataLosses(object, [...storesOf(object).keys()])
+      return { id, loses: [...ofUpdate, ...ofPods, ...(await findTerminatingClaimLosses(reader, [object]))] }
     })
+    return (await Promise.all(running)).flat()
   }
   return {
     kind: 'servers-ended',
@@ -67,17 +79,29 @@ function serversEnded(app: string, { callers, called }: Calls, catalog: Catalog)
   }
 }
 
+/** The brokers of an app, with the Deployments that call them. */
+function findBrokers(catalog: Catalog, app: string): Calls {
+  const objects = catalog.objects.filter(({ bundle }) => bundle.name === app)
+  const calls = findCalls(objects, catalog, ({ object }) => fieldAt(object, brokerAnnotation) !== undefined)
+  return { ...calls, callers: calls.callers.filter(({ ref }) => ref.kind === 'Deployment') }
+}
+
+/** For a restart of the app, after which its manifests are applied. Empty unless it has a broker. */
+export function endServers(catalog: Catalog, app: string): readonly AnyResource[] {
+  const calls = findBrokers(catalog, app)
+  return calls.callers.length > 0 ? [serversEnded(app, calls, catalog, true)] : []
+}
+
 /** Adds the end of each app's servers before its brokers, and plans the servers' manifests as new objects after it. */
 export function withServersEnded(resources: readonly AnyResource[], catalog: Catalog): readonly AnyResource[] {
   return catalog.bundles.reduce((list, bundle) => {
-    const objects = catalog.objects.filter(declared => declared.bundle === bundle)
-    const calls = findCalls(objects, catalog, ({ object }) => fieldAt(object, brokerAnnotation) !== undefined)
-    const callers = calls.callers.filter(({ ref }) => ref.kind === 'Deployment')
+    const calls = findBrokers(catalog, bundle.name)
+    const { callers } = calls
     const isOf = (some: readonly Declared[]) => (resource: AnyResource) =>
       resource.kind === 'manifest' && some.some(({ id }) => id === resource.id)
     const firstBroker = list.findIndex(isOf(calls.called))
     if (callers.length === 0 || firstBroker < 0 || list.findIndex(isOf(callers)) < firstBroker) return list
-    const ended = serversEnded(bundle.name, { ...calls, callers }, catalog)
+    const ended = serversEnded(bundle.name, calls, catalog)
     const asNew = (resource: AnyResource): AnyResource => ({
       ...resource,
       after: [...(resource.after ?? []), { kind: ended.kind, id: ended.id }],

@@ -24,8 +24,10 @@ export async function findMountFailure(reader: ClusterReader, pod: Pod): Promise
   const { namespace, uid, deletionTimestamp } = pod.metadata
   // A sandbox is created after the volumes are mounted, and has the pod's address.
   if (pod.status.phase !== 'Pending' || !pod.spec.nodeName || pod.status.podIP || deletionTimestamp) return undefined
-  const fieldSelector = `involvedObject.uid=${uid},reason=FailedMount`
+  const fieldSelector = `involvedObject.uid=${uid}`
   const events = await reader.list<Event>({ apiVersion: 'v1', kind: 'Event' }, { namespace, fieldSelector })
+  // The pod's status lags behind while its image is pulled.
+  if (events.some(({ reason }) => reason === 'Pulling')) return undefined
   return events
     .toSorted((one, other) => String(one.lastTimestamp).localeCompare(String(other.lastTimestamp)))
     .flatMap(({ message: text = '', lastTimestamp, count }) => {

@@ -90,6 +90,24 @@ test.each<[string, string, object, object]>([
   expect((await read(files, { OLD: 'host/cp' })).container).toEqual({ name: 'a', image: 'server', ...expected })
 })
 
+test('a port in a key tells the uses of an address apart, and stays', async () => {
+  const replace = { '10.0.0.1': 'storage', '10.0.0.1 32002': 'service/broker', '10.0.0.1:32001': 'public' }
+  const args = ['10.0.0.1', '32002', 'tcp://10.0.0.1:32001', 'a 10.0.0.1 320021']
+  const { app, container } = await read({ 'k8s/b.yaml': server({ args }) }, replace)
+  expect(container).toMatchObject({ args: ['10.96.0.77', '32002', 'tcp://127.0.0.1:32001', 'a 10.55.0.3 320021'] })
+  expect(app.warnings).toEqual([])
+})
+
+test("a provisioner's variable follows the path of its volume", async () => {
+  const volumes = [{ name: 'a', nfs: { server: 'A', path: '/srv' } }]
+  const env = [
+    { name: 'NFS_PATH', value: '/srv' },
+    { name: 'HOME', value: '/srv' },
+  ]
+  const { container } = await read({ 'k8s/b.yaml': server({ env }, { volumes }) }, { A: 'storage' })
+  expect(valuesAt(container, 'env.value')).toEqual(['/mnt/nfs-share/srv', '/srv'])
+})
+
 test("a Secret's value is replaced, and a plain text may be a label", async () => {
   const secret = manifest('Secret', 'db', { data: { URL: btoa('db://a:b@10.0.0.1/x'), KEY: '/w==' } })
   expect((await read({ 'k8s/b.yaml': secret }, { '10.0.0.1': 'host/cp' })).object.data).toEqual({

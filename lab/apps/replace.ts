@@ -9,21 +9,21 @@ import { kindOf } from '../../kube/api/kinds.ts'
 import { type AnyObject, type ObjectRef, refOf, showRef } from '../../kube/api/objects.ts'
 import type { AppImage } from '../../kube/images/context.ts'
 import { readStartSettings } from '../../kube/images/start-settings.ts'
-import { brokerAnnotation } from '../../kube/manifest/callers.ts'
-import { selectsPodsOf } from '../../kube/manifest/lint/addresses.ts'
 import { locate } from '../../kube/manifest/lint/finding.ts'
 import { withField } from '../../kube/manifest/normalize.ts'
 import { fieldAt, type ParsedObject } from '../../kube/manifest/read/parsed.ts'
-import { containerFields, nfsFields, stringsAt, valuesAt } from '../../kube/manifest/references.ts'
+import { containerFields, fieldsAt, nfsFields, stringsAt, valuesAt } from '../../kube/manifest/references.ts'
 import {
   type Address,
   mapStrings,
   type Replacements,
   replaceAddresses,
   replaceTexts,
+  splitKey,
   storageAnnotation,
 } from '../../kube/manifest/replacements.ts'
 import { keyFor } from '../../kube/systems/images.ts'
+import { markBrokers } from './brokers.ts'
 import type { Findings } from './project.ts'
 
 type Targets = NonNullable<AppEntry['replace']>
@@ -61,7 +61,9 @@ interface Container {
  * image stays as its Dockerfile says, and a new address needs no build.
  */
 function overrideImages(object: AnyObject, app: ReplacedApp, targets: Targets, onMatch: (text: string) => string) {
-  const texts = listKeys(targets, target => target !== 'keep')
+  const texts = listKeys(targets, target => target !== 'keep').map(key =>
+    targets[key]?.startsWith(textPrefix) ? key : splitKey(key).text,
+  )
   const hasKey = (words: readonly string[] = []): boolean =>
     words.filter(word => replaceTexts(word, texts, text => `${onMatch(text)}\0`) !== word).length > 0
   // Kubernetes would expand `$(NAME)`, and reduce `$$`. A key such as `$(curl …)` has to stay as it is.
@@ -171,42 +173,6 @@ export function planReplacements(app: ReplacedApp, lab: ReplacingLab): Replaced 
   return { documents: markBrokers(documents, replacements, findings), replacements, folders: [...folders].sort() }
 }
 
-/**
- * A program that is given both a Service and the public address may register the second with the first. The pods of
- * that Service get the key as an annotation, so that they are replaced, and forget the address, when it changes.
- */
-function markBrokers(
-  documents: readonly ParsedObject[],
-  replacements: Replacements,
-  findings: Findings,
-): readonly ParsedObject[] {
-  const registrations = documents.flatMap(({ object }) => {
-    const used = new Map<string, Address | undefined>()
-    replaceAddresses(object, replacements, text => {
-      used.set(text, replacements.get(text))
-      return text
-    })
-    const [text] = [...used].find(([, address]) => address && 'public' in address) ?? []
-    const names = [...used.values()].flatMap(address => (address && 'service' in address ? address.service.name : []))
-    const services = documents.filter(
-      ({ object }) => kindOf(object) === 'Service' && names.includes(object.metadata.name),
-    )
-    return text === undefined ? [] : services.map(service => ({ text, service: service.object }))
-  })
-  return documents.map(parsed => {
-    const { object } = parsed
-    const { text } = registrations.find(({ service }) => selectsPodsOf(service, object)) ?? {}
-    if (text === undefined || !/^(Deployment|StatefulSet|DaemonSet)$/.test(kindOf(object))) return parsed
-    findings.notes.push(
-      `takes ${showRef(refOf(object))} for a broker: its servers end before it restarts, which it does at a new address for clients`,
-    )
-    return {
-      ...parsed,
-      object: withField(object, brokerAnnotation, text),
-    }
-  })
-}
-
 function describeAddress(address: Address): string {
   if ('host' in address) return `the address of ${address.host}`
   return 'public' in address ? 'the address for clients of the lab' : `the cluster IP of ${showRef(address.service)}`
@@ -293,6 +259,10 @@ function moveIntoExport(
     if (folder !== exportPath) folders.add(folder)
     if (folder === absolute) continue
     Object.assign(value as object, { path: folder })
+    // A provisioner has the path of its own volume in a variable, for the volumes that it creates.
+    for (const { value: variable } of fieldsAt(containerFields(object), 'env'))
+      if (/NFS/i.test(stringsAt(variable, 'name').join()) && fieldAt(variable, ['value']) === written)
+        Object.assign(variable as object, { value: folder })
     findings.notes.push(`the NFS path ${written} becomes ${folder}, a folder of the lab's export`)
   }
   const isOnStorage = volumes.length > 0 && kindOf(object) === 'PersistentVolume'

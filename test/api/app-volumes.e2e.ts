@@ -168,6 +168,14 @@ step('another path is a loss, and the pods are replaced, also after an interrupt
   for (const uid of pods.split(' ')) expect(await podsOf(cluster, servers)).not.toContain(uid)
 })
 
+step('no volume is deleted for a manifest that the API refuses', async () => {
+  const uid = await liveField(cluster, volume, 'metadata.uid')
+  lab.path = '/srv/three\n  volumeMode: Wrong'
+  expect((await up({ yes: true })).join()).toContain('manifest-refused')
+  expect(await liveField(cluster, volume, 'metadata.uid')).toBe(uid)
+  lab.path = '/srv/two'
+})
+
 step('a Service that is created again has its new cluster IP in the servers', async () => {
   await api.delete({ apiVersion: 'v1', kind: 'Service', namespace: 'default', name: 'broker-service' })
   expect(await applyAsPlanned()).toEqual([])

@@ -50,8 +50,10 @@ step('no command disturbs the programs, and the solution gets all points', async
   await expectServed()
 })
 
-step('after an edit of the broker, the servers are registered with the new one', async () => {
+step('after an edit of the broker, and after a restart, the servers are registered with the new one', async () => {
   await type('sed -i s/256Mi/300Mi/ broker/deployment.yaml && npx andamio up --app practica')
+  await expectServed()
+  await type('npx andamio restart practica')
   await expectServed()
 })
 

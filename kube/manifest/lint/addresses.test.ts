@@ -31,6 +31,13 @@ function find(object: AnyObject, dockerfile?: string): readonly string[] {
 test.each<[string, AnyObject, ...string[]]>([
   ['a private NFS server', volume('172.31.0.10'), '172.31.0.10: storage'],
   ['an NFS server by name', volume('nas.example.org'), 'nas.example.org: storage ?'],
+  ['a server in a home network', volume('192.168.1.10'), '192.168.1.10: storage ?'],
+  [
+    'one address with two uses',
+    server({ args: ['54.1.2.3', '32002', '54.1.2.3', '32001'] }),
+    '54.1.2.3 32002: service/broker',
+    '54.1.2.3 32001: public',
+  ],
   ['a host of the lab', volume('nfs')],
   ['a Service as NFS server', volume('broker.default.svc'), 'broker.default.svc: service/broker'],
   ['a variable as NFS server', volume('$NFS_IP'), '$NFS_IP: storage'],

@@ -14,6 +14,7 @@ import type { Declared } from '../catalog.ts'
 import { ownerLabelOf } from '../ownership.ts'
 import { type FieldPath, fieldAt, type ParsedObject, showPath } from '../read/parsed.ts'
 import { containerFields, type Field, fieldsAt, nfsFields, stringsAt, valuesAt } from '../references.ts'
+import { splitKey } from '../replacements.ts'
 import { imageOf } from './dockerfiles.ts'
 import type { Finding } from './finding.ts'
 import { startsPods } from './placement.ts'
@@ -49,7 +50,9 @@ interface Text extends Pick<OldAddress, 'path' | 'place'> {
   readonly port?: string | undefined
 }
 
-const privateNetworks = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16']
+/** An NFS server there may well be a NAS. */
+const homeNetwork = '192.168.0.0/16'
+const privateNetworks = ['10.0.0.0/8', '172.16.0.0/12', homeNetwork]
 /** Unspecified, loopback, link-local, documentation, multicast, and netmasks. */
 const specialAddress = /^(0|127|169\.254|192\.0\.2|198\.51\.100|203\.0\.113|22[4-9]|2[3-5]\d)\./
 const isIn = (address: string, network: string): boolean => isIPv4(address) && overlaps(`${address}/32`, network)
@@ -79,15 +82,24 @@ export function findOldAddresses<P extends ParsedObject>(
   const inTexts = objects.flatMap(parsed =>
     listTexts(parsed.object, image => buildOf(parsed, image)).flatMap(({ path, place, ...source }) =>
       [...source.value.matchAll(candidate)].flatMap(({ 0: text, index }) => {
-        const [, port = source.port] =
-          /^[\s:"']+(?:--?\w*port[\s=]+)?(\d{2,5})(?![\w.])/.exec(source.value.slice(index + text.length)) ?? []
+        const rest = source.value.slice(index + text.length)
+        const [, port = source.port] = /^[\s:"']+(?:--?\w*port[\s=]+)?(\d{2,5})(?![\w.])/.exec(rest) ?? []
         const proposal = propose(text, { ...source, port }, parsed.object, services, lab)
-        return proposal ? { text, ...proposal, parsed, path, ...(place && { place }) } : []
+        const withPort = port && /^[\s:"']+\d/.test(rest) ? `${text} ${port}` : text
+        return proposal ? { text, withPort, ...proposal, parsed, path, ...(place && { place }) } : []
       }),
     ),
   )
-  const found = [...objects.flatMap(parsed => findNfsServers(parsed, services)), ...inTexts]
-    .filter(({ text }) => !known.includes(text) && !specialAddress.test(text))
+  const uses: readonly (OldAddress<P> & { readonly withPort?: string })[] = [
+    ...objects.flatMap(parsed => findNfsServers(parsed, services)),
+    ...inTexts,
+  ].filter(({ text }) => !known.includes(text) && !specialAddress.test(text))
+  // One machine was often both the NFS server and the way to the broker and the servers.
+  const found = uses
+    .map(({ withPort, ...use }) => {
+      const isAmbiguous = uses.some(({ text, target }) => text === use.text && target !== use.target)
+      return isAmbiguous && withPort ? { ...use, text: withPort } : use
+    })
     .toSorted((one, other) => Number(one.isGuess) - Number(other.isGuess))
   return found.filter((address, index) => found.findIndex(({ text }) => text === address.text) === index)
 }
@@ -98,7 +110,7 @@ function findNfsServers<P extends ParsedObject>(parsed: P, services: readonly An
     const name = text.replace(/\.[\w-]+\.svc(\.cluster\.local)?$/, '')
     const target = services.some(({ metadata }) => metadata.name === name) ? `service/${name}` : 'storage'
     const isPlaceholder = placeholderServer.test(text)
-    const isGuess = target === 'storage' && !isPlaceholder && !isPrivate(text)
+    const isGuess = target === 'storage' && !isPlaceholder && (!isPrivate(text) || isIn(text, homeNetwork))
     return { text, target, isGuess, what: isPlaceholder ? 'placeholder' : 'NFS server', parsed, path }
   })
 }
@@ -160,11 +172,9 @@ function propose(
   services: readonly AnyObject[],
   { controlPlane }: Lab,
 ): Pick<OldAddress, 'target' | 'isGuess' | 'what'> | undefined {
-  if (text.startsWith('$'))
-    return echoService.test(text) ? { what: 'lookup', target: 'public', isGuess: false } : undefined
-  const what = text.startsWith('<') ? 'placeholder' : 'address'
-  if (what === 'address' && !isIPv4(text)) return undefined
-  const isPublic = what === 'address' ? !isPrivate(text) : /public/i.test(text)
+  const what = text.startsWith('$') ? 'lookup' : text.startsWith('<') ? 'placeholder' : 'address'
+  if ((what === 'address' && !isIPv4(text)) || (what === 'lookup' && !echoService.test(text))) return undefined
+  const isPublic = what === 'address' ? !isPrivate(text) : what === 'lookup' || /public/i.test(text)
   const withPort = (field: string) =>
     services.filter(service => valuesAt(service, `spec.ports.${field}`).includes(Number(port)))
   const [byPort, byNodePort] = [withPort('port'), withPort('nodePort')]
@@ -179,6 +189,7 @@ function propose(
     return { what, target: 'public', isGuess: !isPublic }
   if (called && (!isPublic || byNodePort.includes(called)))
     return { what, target: serviceTarget(called), isGuess: second !== undefined }
+  if (what === 'lookup') return { what, target: 'public', isGuess: false }
   if (byNodePort.length > 0) return { what, target: isPublic ? 'public' : `host/${controlPlane}`, isGuess: isPublic }
   if (isPublic) return what === 'placeholder' ? { what, target: 'public', isGuess: false } : undefined
   if (variable !== undefined && !hostVariable.test(variable)) return undefined
@@ -235,7 +246,8 @@ const adviseReplacing = (address: OldAddress<Declared>): string =>
 
 /** A pod that gets an unused address of the Service range has no answer, and a placeholder is no address at all. */
 function toFinding(address: OldAddress<Declared>, serviceSubnet: string): Finding {
-  const { text, target, what, parsed: declared, path, place } = address
+  const { target, what, parsed: declared, path, place } = address
+  const { text } = splitKey(address.text)
   const isUnusedServiceIp = isIn(text, serviceSubnet)
   const isServiceName = what === 'NFS server' && target !== 'storage'
   const reason = isUnusedServiceIp

@@ -8,6 +8,8 @@ import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { podsOfWorkload } from '../../../kube/manifest/diagnosis.ts'
 import { isLabelledByUs, ownerLabel, ownerOf } from '../../../kube/manifest/ownership.ts'
 import { podsDeleted } from '../../../kube/manifest/pods-deleted.ts'
+import { endServers } from '../../../kube/manifest/servers-ended.ts'
+import { labObjects } from '../../../roles/manifests/role.ts'
 import { chosenSystems } from '../../inventory/lab-systems.ts'
 
 const title = 'Delete the pods'
@@ -20,9 +22,13 @@ export const deletePods = (name: string): Step =>
     async perform(run: Run): Promise<void> {
       const folders = chosenSystems(run, name).flatMap(({ use }) => use.manifests ?? [name])
       const owners = new Set(folders.map(folder => ownerOf(run.lab.name, folder)))
-      await playList(run, title, cluster.name, false, async () => [
-        { resource: podsDeleted(name, reader => podsOf(reader, [...owners])), role: 'manifests' },
-      ])
+      const resources = [
+        ...(run.lab.apps?.[name] ? endServers(labObjects(run.view(cluster.name)), name) : []),
+        podsDeleted(name, reader => podsOf(reader, [...owners])),
+      ]
+      await playList(run, title, cluster.name, false, async () =>
+        resources.map(resource => ({ resource, role: 'manifests' })),
+      )
       stopIfFailed(run)
     },
   })

@@ -7,6 +7,7 @@ import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { type AnyObject, type KubeObject, refOf, type Service } from '../../../kube/api/objects.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { withBuiltImage } from '../../../kube/images/build.ts'
+import type { AppSystem } from '../../../kube/systems/app-ports.ts'
 import { selectedApp } from '../../../kube/systems/system.ts'
 import { allImages, buildsInLab } from '../../../roles/images/role.ts'
 import { manifestObjects } from '../../../roles/manifests/role.ts'
@@ -102,6 +103,7 @@ export const appAddresses = (): Step =>
         const ports = await examinePorts(run, services, manifestObjects(view), hasChanges(run)).catch(() => [])
         for (const port of ports) if (port.outcome.isFailure) warnOfClosedPort(run, system.name, port)
         const addresses = [...(await listNodePorts(run, ports, live)), ...(await listIngresses(run, objects))]
+        warnOfBlockedPublicAddress(run, system, addresses)
         const tried = await Promise.all(addresses.map(address => tryAddress(run, system.name, address)))
         const forwards = services.slice(0, 5).flatMap(service => describeForward(run, service, ports))
         const lines = [
@@ -180,6 +182,21 @@ async function tryAddress(run: Run, app: string, address: Address): Promise<Trie
     run.emit({ type: 'notice', level: 'warning', text: `${app}: GET ${url} failed: ${text}\n${next}` })
   }
   return { ...address, outcome: { text, isFailure } }
+}
+
+/** `public` is chosen without a connection, so it does not know of a firewall. */
+function warnOfBlockedPublicAddress(
+  run: Run,
+  { name, replacements = new Map() }: AppSystem,
+  addresses: readonly Address[],
+): void {
+  const [key] = [...replacements].find(([, address]) => 'public' in address) ?? []
+  const blocked = addresses.find(
+    ({ via, isForwarded }) => isForwarded && via.port > 443 && run.ports.hasOwnAddress(via.target),
+  )
+  if (key === undefined || !blocked) return
+  const text = `${name}: its pods announce a node's address, but a firewall lets this machine reach the NodePorts only through forward\nOpen the firewall, or replace ${key} by text/${loopback} instead of public.`
+  run.emit({ type: 'notice', level: 'warning', text })
 }
 
 const afterForward = (run: Run): string => `, while ${commandFor(run.lab, 'forward')} runs`

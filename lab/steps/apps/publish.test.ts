@@ -91,6 +91,14 @@ test('a tag that somebody else has pushed stays, unless the loss is accepted', a
   expect(await up('one', { yes: true })).toEqual(['loss', 'changed'])
 })
 
+test('after a push, a run needs a login only for a new build', async () => {
+  await up('one')
+  writeFileSync(join(folder, 'config.json'), JSON.stringify({ auths: { [registry]: { auth: btoa('ana:expired') } } }))
+  expect(await up('one')).toEqual(['ok'])
+  writeFileSync(join(folder, 'config.json'), '{}')
+  expect([await up('one'), await up('two')]).toEqual([[], ['registry-access']])
+})
+
 test('a refused push and a missing login end the run', async () => {
   acceptsPushes = false
   expect(await up('one')).toEqual(['push-failed'])

@@ -7,7 +7,7 @@ import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import type { AnyResource } from '../../../engine/resource/resource.ts'
 import { buildEnvironmentFact, withBuiltImage } from '../../../kube/images/build.ts'
-import { adviseOnPush, type PublicName, publishedImage } from '../../../kube/images/published.ts'
+import { adviseOnPush, type PublicName, publishedImage, readPushes } from '../../../kube/images/published.ts'
 import { indexBy } from '../../../kube/manifest/catalog.ts'
 import { findLogin } from '../../../kube/registry/docker-login.ts'
 import {
@@ -56,12 +56,13 @@ async function findCredentials(run: Run, { app, name: { registry, repository } }
   })
 }
 
-/** Throws before the first change if a login is missing. */
+/** Throws before the first change if a login is missing. Images that were published before may need none. */
 export const needPublishLogins = (): Step =>
   defineStep({
     title: 'Look for the logins of registries',
     async perform(run: Run): Promise<void> {
-      for (const publication of listPublications(run)) await findCredentials(run, publication)
+      for (const publication of listPublications(run))
+        if (!(await readPushes(run.stateFolder))[publication.name.reference]) await findCredentials(run, publication)
     },
   })
 
@@ -71,12 +72,20 @@ async function listResources(
 ): Promise<readonly AnyResource[]> {
   const view = run.view(sharedTarget)
   const { registry } = publications[0].name
-  const credentials = await findCredentials(run, publications[0])
+  const builds = publications.flatMap(({ app, key, name }) =>
+    systemImages(systemsOf(view), platformOf(view), app).flatMap(image =>
+      image.key === key ? { ...image, name } : [],
+    ),
+  )
+  const pushes = await readPushes(run.stateFolder)
+  const isPushed = builds.every(({ name, context }) => pushes[name.reference]?.build === context.tag)
+  const credentials = await findCredentials(run, publications[0]).catch(error =>
+    isPushed ? undefined : Promise.reject(error),
+  )
+  if (!credentials) return []
   const target = registryTarget(registry, () => credentials)
   const environment = view.lab.fact(buildEnvironmentFact).value
-  return publications.flatMap(({ app, key, name }) => {
-    const { context } = systemImages(systemsOf(view), platformOf(view), app).find(image => image.key === key) ?? {}
-    if (!context) return []
+  return builds.map(({ name, context }) => {
     return publishedImage({
       name,
       context,

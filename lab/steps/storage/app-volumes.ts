@@ -1,5 +1,5 @@
-// The NFS volumes of apps. A volume's server and path are immutable, so a retained one is created again to point it
-// elsewhere. That deletes no file.
+// The NFS volumes of apps. A volume's server and path are immutable, so it is created again to point it elsewhere.
+// That deletes no file.
 import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
 import { playList } from '../../../engine/play/plays/play-roles.ts'
 import { defineStep, type Step, withPlay } from '../../../engine/play/plays/step.ts'
@@ -16,6 +16,7 @@ import type { ClusterWriter } from '../../../kube/api/writer.ts'
 import { deleteAtOnce, replacedVolumeKind, storageAddressKind } from '../../../kube/backup/nfs-volumes.ts'
 import type { Catalog } from '../../../kube/manifest/catalog.ts'
 import { readDesired } from '../../../kube/manifest/desired.ts'
+import { withField } from '../../../kube/manifest/normalize.ts'
 import { isLabelledByUs, isManagedByLab, ownerLabelOf } from '../../../kube/manifest/ownership.ts'
 import { podsDeleted } from '../../../kube/manifest/pods-deleted.ts'
 import { stringsAt } from '../../../kube/manifest/references.ts'
@@ -71,9 +72,17 @@ async function needsNewClaim(reader: ClusterReader, { live, desired }: Update): 
     return false
   } catch (error) {
     if (!(error instanceof ApiRefusal)) throw error
-    return /is immutable|can not be less|only dynamically provisioned/.test(error.failure.cause ?? '')
+    const isImmutable = /is immutable|can not be less|only dynamically provisioned/.test(error.failure.cause ?? '')
+    return isImmutable && isAccepted(reader, desired)
   }
 }
+
+/** Nothing is deleted for a manifest that the API would refuse. The play of the manifests reports that refusal. */
+const isAccepted = (reader: ClusterReader, object: AnyObject): Promise<boolean> =>
+  reader.dryRunCreate(object).then(
+    () => true,
+    error => (error instanceof ApiRefusal ? false : Promise.reject(error)),
+  )
 
 /** The resources that replace volumes and claims, and then the pods that have the old location mounted. */
 async function planReplacements(
@@ -109,12 +118,15 @@ async function planReplacements(
     update.live.spec.nfs?.server !== update.desired.spec.nfs?.server &&
     ([update.live, update.desired].every(volume => hasAnnotation(volume, storageAnnotation)) ||
       (change?.move?.volumes.some(volume => show(volume) === show(update.live)) ?? false))
+  // Only a released volume is reclaimed, so the policy does not matter while its claim stays.
   const replaced = volumes.filter(
     ({ live, desired }) =>
-      isRetained(live) &&
+      live.spec.nfs &&
       desired.spec.nfs &&
       (isReleased(live) || (locationOf(live) !== locationOf(desired) && !followsAddress({ live, desired }))),
   )
+  const accepted = await Promise.all(replaced.map(({ desired }) => isAccepted(reader, desired as unknown as AnyObject)))
+  if (accepted.includes(false)) return []
   // The pods of a sample are replaced or pruned anyway.
   const remounted = [
     ...replaced.filter(({ live, desired }) => locationOf(live) !== locationOf(desired) && !isBundled(run.lab, live)),
@@ -128,13 +140,13 @@ async function planReplacements(
     ...replaced.map(update => {
       const { live, desired } = update
       const moved = { attribute: 'spec.nfs', before: locationOf(live), after: locationOf(desired) }
-      const patch = {
-        metadata: { annotations: { [remountAnnotation]: remounted.includes(live) ? 'pending' : null } },
-        ...(!isReleased(live) && live.status.phase === 'Bound' && { spec: { claimRef: live.spec.claimRef } }),
-      }
+      const mark = remounted.includes(live) ? 'pending' : undefined
+      const marked = withField(desired, ['metadata', 'annotations', remountAnnotation], mark)
+      const isClaimed = !isReleased(live) && live.status.phase === 'Bound'
+      const patch = isClaimed ? { spec: { claimRef: live.spec.claimRef } } : undefined
       const loss = isSameStore(update) ? undefined : accessLoss(live, live)
       return replacement(
-        update as unknown as Update,
+        { live, desired: marked } as unknown as Update,
         moved.before === moved.after ? replacedChange : moved,
         loss,
         patch,
@@ -185,7 +197,7 @@ async function planRemounts(
       asksEarly: true as const,
     })),
     ...volumes.map(volume =>
-      task({ kind: storageAddressKind, id: `the pods of ${show(volume)}` }, cluster, [end], (api: ClusterWriter) =>
+      task({ kind: storageAddressKind, id: show(volume) }, cluster, [end], (api: ClusterWriter) =>
         api.patch(refOf(volume), { metadata: { annotations: { [remountAnnotation]: null } } }),
       ),
     ),
