@@ -73,6 +73,25 @@ test('runs when its sources, its text or its output have changed, and that run d
   expect((await deploy([{ ...compile, run: `${compile.run} -v` }])).outcomes).toBe('changed')
 })
 
+test('a command that leaves an existing program untouched gets a closing warning', async () => {
+  const { folder, deploy } = writeProject()
+  async function listWarnings(run: string): Promise<readonly Event[]> {
+    const { exit, events } = await deploy([{ ...compile, run }])
+    expect(exit).toBe(0)
+    return events.filter(event => event.type === 'notice' && /did not write .*image\/tally/.test(event.text))
+  }
+  expect([await listWarnings(compile.run), await listWarnings(`${compile.run} -v`)]).toEqual([[], []])
+  writeFiles(folder, { 'src/main.c': 'two' })
+  expect(await listWarnings('install main.c ../tally')).toMatchObject([{ level: 'warning', closing: true }])
+})
+
+test.each(['GOOS', 'GOARCH', 'CGO_ENABLED'])('runs again when %s has changed', async name => {
+  const { deploy } = writeProject()
+  await deploy()
+  const deployWithIt = async () => (await deploy([compile], [], { [name]: 'other' })).outcomes
+  expect([await deployWithIt(), await deployWithIt()]).toEqual(['changed', 'ok'])
+})
+
 test('a saved plan deploys what the command creates', async () => {
   const { deploy } = writeProject()
   const plan = join(writeFolder(), 'plan.json')

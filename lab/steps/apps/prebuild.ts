@@ -8,6 +8,7 @@ import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { defaultTimeoutSeconds, localStep } from '../../../engine/play/steps/local.ts'
+import { describeResult } from '../../../engine/play/steps/local-record.ts'
 import { type ProgramResult, runProgram } from '../../../engine/process/run.ts'
 import { duration } from '../../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
@@ -59,6 +60,10 @@ export function withPrebuild(steps: readonly Step[], options: Options): readonly
   return [defineStep({ title: 'Prebuild the apps', plays, perform: run => around(() => perform(run)) }), ...steps]
 }
 
+/** Go takes its target from the terminal's environment, so other values give another program. */
+const listGoSettings = (): readonly string[] =>
+  ['GOOS', 'GOARCH', 'CGO_ENABLED'].flatMap(name => (process.env[name] ? `${name}=${process.env[name]}` : []))
+
 function toStep(
   command: Prebuild,
   later: readonly Prebuild[],
@@ -74,16 +79,20 @@ function toStep(
     sources,
     creates,
     ignores: [...later.flatMap(other => other.creates), ...sources.map(source => join(source, '.git'))],
-    definition: script,
+    definition: [script, ...listGoSettings()].join('\0'),
     warnOfChangedSources: () =>
       'A source changed while the command ran, so the next run repeats it. If the command writes among its `sources`, list those files or their folder under `creates`.',
     execute: run => execute(command, run, timeoutSeconds),
   })
 }
 
+const adviceOnPaths =
+  'Correct the command or `creates`. The command runs in `cwd`, but `creates` is relative to the inventory.'
+
 async function execute(command: Prebuild, run: Run, timeoutSeconds: number): Promise<string> {
   const { run: script, cwd, creates, place } = command
   run.emit({ type: 'wait', host: sharedTarget, what: firstLine(script), limitSeconds: timeoutSeconds, seconds: 0 })
+  const before = creates.every(path => existsSync(path)) && (await describeResult(creates))
   const chunks: Buffer[] = []
   const result = await runProgram('bash', ['-e', '-o', 'pipefail', '-c', script], {
     cwd,
@@ -107,7 +116,12 @@ async function execute(command: Prebuild, run: Run, timeoutSeconds: number): Pro
     throw fail(
       `The command did not create ${missing.map(showPath).join(', ')}`,
       `It ran in the folder ${cwd}, and succeeded. The lab is unchanged.`,
-      'Correct the command or `creates`. The command runs in `cwd`, but `creates` is relative to the inventory.',
+      adviceOnPaths,
+    )
+  // Only a warning, because `make` may rightly do nothing.
+  if (before && before === (await describeResult(creates)))
+    run.ending.warn(
+      `\`${firstLine(script)}\` did not write ${creates.map(showPath).join(', ')}, so the image gets what was there before. That is right only if there was nothing to compile.\n${adviceOnPaths}`,
     )
   return output
 }
