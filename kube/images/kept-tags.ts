@@ -2,23 +2,36 @@
 // a mode changes, or until `up --update`.
 import { lstatSync } from 'node:fs'
 import { defineFact } from '../../engine/play/roles/fact.ts'
-import type { BuildLog } from '../registry/builds.ts'
+import type { Build, BuildLog } from '../registry/builds.ts'
 import { type ImageContext, listHashed } from './context.ts'
 
-/** The lab's builds at the start of the run. It has no value in an update. */
-export const buildLogFact = defineFact<BuildLog>('build log')
-
-/** The tag of a user's image in a lab with this log. */
-export function chooseTag({ builds, current = {} }: BuildLog, image: ImageContext): string {
-  const recorded = Object.hasOwn(current, image.name) ? current[image.name] : undefined
-  if (recorded) return recorded.sources === image.tag ? recorded.tag : image.tag
-  const earlier = builds.find(({ name, tag }) => name === image.name && tag === image.tagWithoutModes)
-  return earlier && !hasModeChanged(image, Date.parse(earlier.time)) ? earlier.tag : image.tag
+interface KnownBuilds extends Pick<BuildLog, 'current'> {
+  readonly builds: readonly Omit<Build, 'digest'>[]
 }
 
-/** Those releases recorded no modes. But chmod sets a file's ctime, and leaves its mtime. */
-const hasModeChanged = (image: ImageContext, builtAt: number): boolean =>
-  listHashed(image).some(path => {
-    const stats = lstatSync(path, { throwIfNoEntry: false })
-    return stats !== undefined && Math.floor(stats.mtimeMs) <= builtAt && Math.floor(stats.ctimeMs) > builtAt
-  })
+/** The lab's builds at the start of the run. It has no value in an update. */
+export const buildLogFact = defineFact<KnownBuilds>('build log')
+
+export const findRecord = ({ current = {} }: KnownBuilds, { name }: ImageContext) =>
+  Object.hasOwn(current, name) ? current[name] : undefined
+
+const findEarlierBuild = ({ builds }: KnownBuilds, image: ImageContext) =>
+  builds.find(({ name, tag }) => name === image.name && tag === image.tagWithoutModes)
+
+/** The tag of a user's image in a lab with this log. */
+export function chooseTag(log: KnownBuilds, image: ImageContext): string {
+  const recorded = findRecord(log, image)
+  if (recorded) return recorded.sources === image.tag ? recorded.tag : image.tag
+  return findEarlierBuild(log, image)?.tag ?? image.tag
+}
+
+/**
+ * Whether the lab is about to keep an image that may have other modes than its sources. Those releases recorded no
+ * modes. chmod sets the ctime, but so do a copy, chown and touch.
+ */
+export function hasUnknownModes(log: KnownBuilds, image: ImageContext): boolean {
+  const earlier = findEarlierBuild(log, image)
+  if (!earlier || findRecord(log, image)) return false
+  const builtAt = Date.parse(earlier.time)
+  return listHashed(image).some(path => Math.floor(lstatSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0) > builtAt)
+}

@@ -2,6 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { AndamioError } from '../../../engine/errors.ts'
+import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
 import { playList } from '../../../engine/play/plays/play-roles.ts'
 import { defineStep, type Step, withPlay } from '../../../engine/play/plays/step.ts'
@@ -12,6 +13,7 @@ import { task } from '../../../engine/resource/task.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
+import { buildLogFact, hasUnknownModes } from '../../../kube/images/kept-tags.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import {
   type Build,
@@ -92,10 +94,21 @@ export const removeOldBuilds = (): Step =>
 
 /** From now on, a changed mode gives a new image even if the lab has kept one of an earlier release. */
 async function recordUserImages(run: Run): Promise<void> {
-  if (run.options.check || run.hosts.isPartial || run.options.onlyRoles) return
+  if (run.hosts.isPartial || run.options.onlyRoles) return
   const { builds, current = {} } = await readBuildLog(run.stateFolder)
-  if (builds.length === 0) return
-  const next = { ...current, ...describeUserImages(run.view(registry.name)) }
+  const view = run.view(registry.name)
+  const known = view.lab.fact(buildLogFact).value
+  if (builds.length === 0 && !known?.builds.length) return
+  const names = imagesForLab(view).flatMap(image => (known && hasUnknownModes(known, image) ? image.name : []))
+  if (names.length > 0) {
+    const { inventory, isImplied } = run.lab.asked ?? {}
+    const update = commandFor({ asked: { inventory, isImplied } }, 'up', '--update')
+    run.ending.warn(
+      `An earlier release has built ${names.join(', ')}, and did not record the modes of the files. If you have changed a mode since then, build again: ${update}`,
+    )
+  }
+  if (run.options.check) return
+  const next = { ...current, ...describeUserImages(view) }
   if (!isDeepStrictEqual(next, current)) await updateBuildLog(run.stateFolder, () => ({ current: next }))
 }
 

@@ -3,17 +3,18 @@ import { join } from 'node:path'
 import { beforeEach, expect, test, vi } from 'vitest'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
+import { present } from '../../../engine/resource/resource.ts'
 import { writeFiles } from '../../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { buildContext } from '../../../kube/images/context.ts'
-import { readBuildLog } from '../../../kube/registry/builds.ts'
+import { readBuildLog, updateBuildLog } from '../../../kube/registry/builds.ts'
 import { systemsFact } from '../../../kube/systems/system.ts'
 import type { LabParts } from '../../../mirror/lab-parts.ts'
 import { allImages, referenceOf } from '../../../roles/images/role.ts'
 import { removeOldBuilds } from '../../commands/up/old-builds.ts'
 import { partsOfRun } from '../sources/parts.ts'
 import { confirmUpdate } from '../sources/update.ts'
-import { keepUserImages } from './kept-images.ts'
+import { keepUnloggedImages, keepUserImages } from './kept-images.ts'
 
 const folder = useEmptyFolder()
 const stateFolder = useEmptyFolder()
@@ -31,7 +32,10 @@ function logEarlierBuild(time: number): void {
   chmodSync(join(stateFolder, 'builds.json'), 0o600)
 }
 
+let warnings: string[] = []
+
 beforeEach(() => {
+  warnings = []
   writeFiles(folder, { Dockerfile: 'FROM scratch\nCOPY html /html\n', 'html/index.html': 'hola\n' })
   chmodSync(page, 0o600)
   logEarlierBuild(Date.now() + 60_000)
@@ -42,13 +46,19 @@ const start = (check: boolean) =>
     lab: { ...labOf(['a']), groups: new Map([['registry', ['a']]]) },
     stateFolder,
     options: { check },
+    emit: event => void (event.type === 'notice' && event.level === 'warning' && warnings.push(event.text)),
     known: { [systemsFact]: [{ name: 'shop', vars: {}, use: () => ({ builds: { web: build } }) }] },
   })
 
 /** Performs the steps of `up` that concern the log, and returns the tag that is pushed and deployed. */
-async function up({ check = false, update = false } = {}): Promise<string | undefined> {
+async function up({ check = false, update = false, inRegistry = '' } = {}): Promise<string | undefined> {
   const run = start(check)
   if (!update) await keepUserImages().perform(run)
+  vi.spyOn(partsOfRun(run), 'stored', 'get').mockReturnValue({} as LabParts)
+  vi.spyOn(run.hosts, 'takesPart').mockReturnValue(true)
+  const reach = { ...run.reach(), readOn: async () => present(inRegistry) }
+  vi.spyOn(run, 'reach').mockReturnValue(reach)
+  await keepUnloggedImages(run)
   const view = run.view('a')
   const tag = allImages(view).find(({ name }) => name === 'web')?.tag
   await removeOldBuilds().perform(run)
@@ -61,6 +71,7 @@ test('an app of 0.8.0 keeps its image, and a plan records nothing', async () => 
   expect(await up({ check: true })).toBe(earlierTag)
   expect(await readBuildLog(stateFolder)).toEqual(log)
   expect([await up(), await up()]).toEqual([earlierTag, earlierTag])
+  expect(warnings).toEqual([])
 })
 
 test.each([
@@ -81,12 +92,24 @@ test('the earlier image does not return with the earlier modes, because it may h
   expect(await up()).toBe(currentTag())
 })
 
-test('a chmod between the earlier build and the first run of this release counts, and a new checkout does not', async () => {
+test.each([
+  ['a new checkout', () => undefined],
+  ['cp -a or chown', () => utimesSync(page, 1, 1)],
+  ['chmod', () => chmodSync(page, 0o644)],
+])('after %s before the first run, the modes are unknown: the image stays, with one warning', async (_, change) => {
   logEarlierBuild(Date.now() - 60_000)
-  expect(await up({ check: true })).toBe(earlierTag)
-  utimesSync(page, 1, 1)
+  change()
+  expect([await up(), await up()]).toEqual([earlierTag, earlierTag])
+  expect(warnings).toEqual([expect.stringMatching(/has built web.*modes.*up\S* --update$/)])
+})
+
+test('a lab that 0.8.0 has restored keeps the image in its registry, which garbage collection does not know', async () => {
+  await updateBuildLog(stateFolder, () => ({ builds: [] }))
+  expect(await up({ check: true })).toBe(currentTag())
+  expect([await up({ inRegistry: earlierTag }), await up()]).toEqual([earlierTag, earlierTag])
+  expect([warnings.length, (await readBuildLog(stateFolder)).builds]).toEqual([1, []])
   chmodSync(page, 0o644)
-  expect(await up()).toBe(currentTag())
+  expect(await up({ inRegistry: earlierTag })).toBe(currentTag())
 })
 
 test('an update gives it a new image for good', async () => {

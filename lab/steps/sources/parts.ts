@@ -204,7 +204,7 @@ export async function replaceLostImages(run: Run): Promise<void> {
 }
 
 /** Newest first; undefined if the host does not answer. Reads the files, because the registry may not run yet. */
-async function readTags(run: Run, host: string, name: string): Promise<readonly string[] | undefined> {
+export async function readTags(run: Run, host: string, name: string): Promise<readonly string[] | undefined> {
   const folder = `${run.view(host).varsOf(registry).folder}/docker/registry/v2/repositories/${name}/_manifests/tags`
   const script = sh`[ ! -d ${folder} ] || ls -t ${folder}`
   const answer = await run

@@ -40,6 +40,7 @@ import {
   stopMirror,
 } from '../../../mirror/serve.ts'
 import { findPlatform } from '../../inventory/platform.ts'
+import { keepUnloggedImages } from '../apps/kept-images.ts'
 import { warnOfBrokenProxies } from './host-proxy.ts'
 import { recordParts, replaceLostImages } from './parts.ts'
 import { isOfflineDryRun, readUpstream, renewKeys } from './upstream.ts'
@@ -64,6 +65,7 @@ export function supply(): Step {
         await findPlatform(run)
       } else await serve(run)
       await replaceLostImages(run)
+      await keepUnloggedImages(run)
       await recordParts(run, { hasBooted: true })
       await provideRegistry(run)
       run.facts.set(

@@ -60,7 +60,7 @@ function listReplacedPods({ lab }: Run, before: LabParts, after: LabParts): read
 /** The user's images that the lab has kept from an earlier release. */
 async function listKeptImages(run: Run): Promise<readonly string[]> {
   const log = await readBuildLog(run.stateFolder)
-  if (log.builds.length === 0) return []
+  if (log.builds.length === 0 && !log.current) return []
   const view = run.view(sharedTarget)
   return systemImages(systemsOf(view), platformOf(view))
     .filter(({ context }) => context.tagWithoutModes && chooseTag(log, context) !== context.tag)
