@@ -7,6 +7,7 @@ import { Requests } from './requests.ts'
 import {
   type InstanceInfo,
   idTag,
+  isAlive,
   type KeyPairSummary,
   labFilters,
   type OwnedResource,
@@ -125,6 +126,7 @@ export class Account {
     this.clock = options.clock
     this.#requests = new Requests({
       ...options,
+      hasInstances: () => this.lastInstances?.some(isAlive) ?? false,
       onRetry: (what, limitSeconds, detail) => this.#reportWait({ who: this.lab, what, limitSeconds }, detail),
     })
     const filters = { Filters: labFilters(options.lab) }

@@ -11,7 +11,7 @@ import { ec2Provider } from './provider.ts'
 import { groupTag, hostTag, idTag, imageTag, labTag, tagList } from './resource-info.ts'
 import { type Clock, realClock } from './retry.ts'
 import { serviceError } from './service-error.ts'
-import { type Ec2ErrorCode, sdkError } from './testing/error-responses.ts'
+import { type Ec2ErrorCode, organizationDenial, sdkError } from './testing/error-responses.ts'
 
 const place = { type: 't3.small', zone: 'eu-west-1a' }
 const asThrown = (code: Ec2ErrorCode, ...names: string[]) =>
@@ -47,7 +47,11 @@ function clock(): Clock {
 type Spec = Readonly<Record<string, unknown>>
 
 /** A lab with a security group, an image and a key pair. Returns its resources and the requests. */
-function labWith(answers: Readonly<Record<string, (spec: Spec) => object>>, settings: object = {}) {
+function labWith(
+  answers: Readonly<Record<string, (spec: Spec) => object>>,
+  settings: object = {},
+  keepsData: readonly string[] = [],
+) {
   const time = clock()
   const journal = new Journal(state, time)
   journal.initialize()
@@ -70,11 +74,17 @@ function labWith(answers: Readonly<Record<string, (spec: Spec) => object>>, sett
       return result
     },
   ])
-  const provider = ec2Provider(createTestContext('ec2', { cp: place }, { region: 'eu-west-1', ...settings }, state), {
-    table: [],
-    clock: time,
-    open: () => Object.fromEntries(api) as Ec2Api,
-  })
+  const context = createTestContext('ec2', { cp: place }, { region: 'eu-west-1', ...settings }, state)
+  const inventory = { ...context.lab, hosts: context.lab.hosts.map(host => ({ ...host, groups: ['storage'] })) }
+  const provider = ec2Provider(
+    { ...context, lab: inventory },
+    {
+      table: [],
+      keepsData,
+      clock: time,
+      open: () => Object.fromEntries(api) as Ec2Api,
+    },
+  )
   const { shared, hosts } = provider.create()
   const resource = (kind: string): AnyResource => {
     const found = [...shared, ...(hosts.get('cp') ?? [])].find(one => one.kind === kind)
@@ -111,25 +121,49 @@ test('if the instance of an earlier request has ended, a new one is requested wi
 })
 
 test.each([
-  ['cp', true],
-  ['retired', undefined],
-])('the removal of %s skips the shutdown, in which NFS clients would hang: %s', async (host, skips) => {
-  let Name = 'running'
+  ['cp', ['storage'], true],
+  ['cp', [], undefined],
+  ['retired', ['storage'], undefined],
+])(
+  'the removal of %s with %j skips the shutdown, in which NFS clients would hang: %s',
+  async (host, storage, skips) => {
+    let Name = 'running'
+    const lab = labWith(
+      {
+        describeInstances: () => {
+          const Tags = tagList({ ...marks, [hostTag]: host })
+          return { Reservations: [{ Instances: [{ InstanceId: 'i-1', State: { Name }, Tags }] }] }
+        },
+        terminateInstances: () => {
+          Name = 'terminated'
+          return {}
+        },
+      },
+      {},
+      storage,
+    )
+    const marks: Readonly<Record<string, string>> = lab.marks
+    await lab.provider.find()
+    const [removal] = lab.provider.destroy().hosts.get(host) ?? []
+    await removal?.apply(undefined as never, { is: 'absent' })
+    expect(lab.requestsOf('terminateInstances')).toEqual([{ InstanceIds: ['i-1'], SkipOsShutdown: skips }])
+  },
+)
+
+test.each([
+  ['running', /has instances in eu-west-1.*first run .*down/s],
+  ['terminated', /may allow only one region/],
+])("a service control policy's denial, in a lab with a %s instance", async (Name, advice) => {
+  const { code, message } = organizationDenial('RunInstances')
   const lab = labWith({
     describeInstances: () => {
-      const Tags = tagList({ ...marks, [hostTag]: host })
+      const Tags = tagList({ ...marks, [hostTag]: 'other' })
       return { Reservations: [{ Instances: [{ InstanceId: 'i-1', State: { Name }, Tags }] }] }
     },
-    terminateInstances: () => {
-      Name = 'terminated'
-      return {}
-    },
+    runInstances: () => Object.assign(new Error(message), { name: code, $metadata: { httpStatusCode: 403 } }),
   })
   const marks: Readonly<Record<string, string>> = lab.marks
-  await lab.provider.find()
-  const [removal] = lab.provider.destroy().hosts.get(host) ?? []
-  await removal?.apply(undefined as never, { is: 'absent' })
-  expect(lab.requestsOf('terminateInstances')).toEqual([{ InstanceIds: ['i-1'], SkipOsShutdown: skips }])
+  await expect(lab.apply('ec2-instance')).rejects.toMatchObject({ failure: { next: expect.stringMatching(advice) } })
 })
 
 test('a call that does not know a new resource yet is repeated', async () => {

@@ -41,6 +41,8 @@ export interface LabSpec {
   readonly selected: readonly HostSpec[]
   /** Security groups, by their names in the lab. */
   readonly groups: readonly string[]
+  /** One of the hosts is in a group of `keepsData`. */
+  readonly hasStorageHost: boolean
 }
 
 export function readLabSpec(inventory: LabHosts, options: Ec2Options): LabSpec {
@@ -63,7 +65,8 @@ export function readLabSpec(inventory: LabHosts, options: Ec2Options): LabSpec {
     }
   })
   const selected = hosts.filter(({ name }) => inventory.selected.includes(name))
-  return { inventory, settings, hosts, selected, groups }
+  const hasStorageHost = inventory.hosts.some(host => options.keepsData?.some(group => host.groups.includes(group)))
+  return { inventory, settings, hosts, selected, groups, hasStorageHost }
 }
 
 function expiryOf({ hours }: SettingsOf<'ec2'>, own: readonly string[], keepsData: readonly string[]) {

@@ -63,14 +63,14 @@ export const planStop = (lab: Ec2Lab, spec: LabSpec): ProviderPlan['hosts'] =>
 export function planRemoval(lab: Ec2Lab, spec: LabSpec, stateFolder: string): ProviderPlan {
   const existing = filterOwned(lab, lab.account.groups.last ?? []).map(({ group }) => group)
   const groups = [...new Set([...spec.groups, ...existing])]
-  // A host that leaves a lab which goes on shuts down properly, and so completes its writes to NFS.
-  const goesWithLab = (host: string) =>
-    spec.selected.length === spec.hosts.length && spec.hosts.some(({ name }) => name === host)
+  // A host whose NFS server goes on shuts down properly, and so completes its writes.
+  const goesWithStorage = (host: string) =>
+    spec.hasStorageHost && spec.selected.length === spec.hosts.length && spec.hosts.some(({ name }) => name === host)
   return {
     hosts: new Map(
       listEveryHost(lab, spec).map(host => [
         host,
-        [noInstance(lab, host, goesWithLab(host)), noHostKey(host, stateFolder)],
+        [noInstance(lab, host, goesWithStorage(host)), noHostKey(host, stateFolder)],
       ]),
     ),
     shared: [

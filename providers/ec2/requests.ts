@@ -20,6 +20,7 @@ interface RequestOptions {
   readonly signal?: AbortSignal | undefined
   /** For the advice of errors. */
   readonly inventory?: LabHosts
+  hasInstances?(): boolean
   open(region: string): Ec2Api
   /** Reports each retry with its reason. */
   onRetry(what: string, limitSeconds: number, detail: string): void
@@ -49,7 +50,7 @@ export class Requests {
 
   /** Sends a call, with retries (see `withRetries`). Throws a `ServiceError` if EC2 refuses it. */
   async send<T>(name: CallName, send: (api: Ec2Api) => Promise<T>, call: CallOptions): Promise<T> {
-    const { clock, region, signal, onRetry, open, inventory } = this.#options
+    const { clock, region, signal, onRetry, open, inventory, hasInstances } = this.#options
     this.#api ??= open(region)
     const api = this.#api
     let hasLostResponse = false
@@ -69,7 +70,7 @@ export class Requests {
       if (error instanceof EndpointDownError && error !== this.#down?.error)
         this.#down = { error, until: clock.monotonic() + downMilliseconds }
       if (error instanceof AndamioError || signal?.aborted) throw error
-      throw serviceError(error, name, region, { hasLostResponse, inventory })
+      throw serviceError(error, name, region, { hasLostResponse, inventory, hasInstances: hasInstances?.() })
     }
   }
 

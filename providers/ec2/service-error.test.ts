@@ -46,6 +46,7 @@ test.each([
   ])
   expect(next).toContain(`${source}: write \`region: ${region}\` in ${join(home, 'my.yaml')}:10`)
   expect(next).not.toContain('Add this action')
+  expect(next).toMatch(/first run .*down\S* --inventory my\.yaml/)
 })
 
 test.each([
@@ -72,6 +73,12 @@ test('the quota of vCPUs names ec2-small, unless the lab is that small', () => {
   expect(failureOf(quota).next).toMatch(/down\S* --inventory my\.yaml.*up\S* --inventory ec2-small/s)
   expect(failureOf(quota, inventoryWith({}, ['cp', 'nfs'])).next).not.toContain('ec2-small')
   expect(failureOf(errorResponse('VpcLimitExceeded')).next).not.toContain('ec2-small')
+})
+
+test("the quota's advice sends no account to a region that it may not use", () => {
+  const quota = errorResponse('VcpuLimitExceeded')
+  expect(failureOf(quota, inventoryWith(), 'us-east-2').next).toContain('the two hosts of inventory/ec2-small.yaml')
+  expect(failureOf(quota, inventoryWith({ academy: true }), 'us-east-1').next).not.toContain('ec2-small')
 })
 
 test.each([

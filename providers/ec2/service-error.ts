@@ -53,6 +53,7 @@ interface ErrorContext {
   readonly service: string
   readonly message: string
   readonly inventory: LabHosts | undefined
+  readonly hasInstances: boolean
 }
 
 const place = ({ region, action }: ErrorContext): string => `EC2 in ${region}, ${action}`
@@ -82,27 +83,33 @@ function adviseOnCredentials(context: ErrorContext, elsewhere: string): string {
 }
 
 /** An account from AWS's new sign-up has one region, enforced by a policy that its owner cannot edit. */
-function adviseOnRegion({ region, inventory }: ErrorContext): string {
+function adviseOnControlPolicy({ region, inventory, hasInstances }: ErrorContext): string {
+  const down = commandFor(inventory ?? {}, 'down')
+  const ask = "the administrator of the account's organization: no IAM policy can permit this."
+  if (hasInstances)
+    return `Ask ${ask}\nThe lab has instances in ${region}, which cost money. Before any change of region or account, first run ${down}`
   const own = findOwnRegion()
   const line = locateRegion(inventory?.file)
   const edit =
     own && own.region !== region
       ? `${own.source} has the region ${own.region}: write \`region: ${own.region}\` in ${line}.`
       : `For a new account that is eu-north-1, us-east-2 or ap-southeast-2, as the AWS console shows: set \`region\` in ${line}.`
-  return `The account may allow only one region. ${edit}\nIf the region is right, ask the administrator of the account's organization: no IAM policy can permit this.`
+  return `The account may allow only one region. ${edit}\nIf the lab already has instances in ${region}, they would keep costing money, so first run ${down}\nIf the region is right, ask ${ask}`
 }
 
 /** Every instance type of the free plan has two vCPUs, so only fewer hosts help. */
-function adviseOnQuota({ service, inventory }: ErrorContext): string {
+function adviseOnQuota(context: ErrorContext): string {
+  const { service, region, inventory } = context
   const raise = 'request a higher quota (Service Quotas in the console)'
-  if (service !== 'VcpuLimitExceeded' || inventory === undefined || inventory.hosts.length <= 2)
+  if (service !== 'VcpuLimitExceeded' || inventory === undefined || inventory.hosts.length <= 2 || isAtAcademy(context))
     return `Remove what is not needed in this region, ${raise}, or use fewer or smaller hosts. down removes what was created so far.`
   return [
     `Stop other instances in this region, or ${raise}, and run the same command again.`,
     `Or remove this lab: ${commandFor(inventory, 'down')}`,
-    inventory.apps
+    // ec2-small is in eu-north-1, which an account on another continent may not use.
+    inventory.apps || !region.startsWith('eu-')
       ? `Then give it the two hosts of inventory/ec2-small.yaml, which fit a quota of 5 vCPUs.`
-      : `Then build one that fits a quota of 5 vCPUs: ${commandFor({ asked: { inventory: 'ec2-small' } }, 'up')}`,
+      : `Then build one that fits a quota of 5 vCPUs, in eu-north-1: ${commandFor({ asked: { inventory: 'ec2-small' } }, 'up')}`,
   ].join('\n')
 }
 
@@ -207,7 +214,7 @@ const translations: readonly Translation[] = [
       message: `A service control policy denies ec2:${context.action} in ${context.region}`,
       place: place(context),
       cause: context.message,
-      next: adviseOnRegion(context),
+      next: adviseOnControlPolicy(context),
     }),
   },
   {
@@ -319,13 +326,15 @@ interface Circumstances {
   /** An earlier attempt of this call may have been carried out. */
   readonly hasLostResponse?: boolean
   readonly inventory?: LabHosts | undefined
+  /** This run has seen instances of the lab, so the account may use the region. */
+  readonly hasInstances?: boolean | undefined
 }
 
 export function serviceError(
   error: unknown,
   call: CallName,
   region: string,
-  { hasLostResponse, inventory }: Circumstances = {},
+  { hasLostResponse, inventory, hasInstances = false }: Circumstances = {},
 ): ServiceError {
   const { name, message, code } = error as { name?: string; message?: string; code?: string }
   const service = (/^(Aggregate|Type)?Error$/.test(name ?? '') ? code : name) ?? code ?? 'Error'
@@ -337,7 +346,7 @@ export function serviceError(
   return new ServiceError(
     service,
     serviceMessage,
-    kind.make({ action: actionOf(call), region, service, message: serviceMessage, inventory }),
+    kind.make({ action: actionOf(call), region, service, message: serviceMessage, inventory, hasInstances }),
     error,
     hasResponse(error) && !hasLostResponse,
   )
