@@ -101,3 +101,9 @@ test.each([
   const hosts = twoWorkers(provider === 'ec2' ? { type: 't3.small' } : { memory: '2G', cpus: 1 })
   expect(findWorkerSize({ provider, hosts }, [object])).toEqual(size)
 })
+
+test("the type of ec2-small has 2 vCPUs and 4 GiB, and grows to the free plan's next type", () => {
+  const lab = { provider: 'ec2', hosts: twoWorkers({ type: 'c7i-flex.large' }), file: '' } as const
+  expect(findResourceShortage(lab, [deployment(1, '1Mi', {}, '2')])?.message).toContain('have 1950m, 1950m for')
+  expect(findResourceShortage(lab, [deployment(1, '5Gi')])?.next).toContain('type: m7i-flex.large')
+})

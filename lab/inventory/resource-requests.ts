@@ -29,10 +29,14 @@ const burstable: Readonly<Record<string, readonly [gibibytes: number, cpus: numb
   xlarge: [16, 4],
 }
 
+/** The types of `ec2-small`, and the next larger one: https://aws.amazon.com/ec2/instance-types/m7i/ and /c7i/ */
+const flex: typeof burstable = { 'c7i-flex.large': [4, 2], 'm7i-flex.large': [8, 2], 'm7i-flex.xlarge': [16, 4] }
+
 /** Bytes and millicores; infinite if the inventory gives no size. */
 function sizeOf({ size: { memory, cpus, type } }: InventoryHost): Amounts {
   const [, name = ''] = /^t[234][ag]?\.(\w+)$/.exec(String(type)) ?? []
-  const [gibibytes = Number.POSITIVE_INFINITY, vcpus = Number.POSITIVE_INFINITY] = burstable[name] ?? []
+  const [gibibytes = Number.POSITIVE_INFINITY, vcpus = Number.POSITIVE_INFINITY] =
+    burstable[name] ?? flex[String(type)] ?? []
   return {
     memory: typeof memory === 'string' ? sizeToBytes(memory) : gibibytes * 2 ** 30,
     cpu: (typeof cpus === 'number' ? cpus : vcpus) * 1000,
@@ -196,10 +200,12 @@ export function findSmallestSize(
       return resources.every(resource => isSufficient(hosts, resource))
     })
   if (lab.provider === 'ec2') {
-    const [family] = String(lab.hosts.find(isWorker)?.size.type).split('.')
+    const current = String(lab.hosts.find(isWorker)?.size.type)
+    const [family] = current.split('.')
+    const types = current in flex ? Object.keys(flex) : Object.keys(burstable).map(name => `${family}.${name}`)
     return (
       findFirst(
-        Object.keys(burstable).map(name => ({ type: `${family}.${name}` })),
+        types.map(type => ({ type })),
         'memory',
         'cpu',
       ) ?? {}
