@@ -1,3 +1,4 @@
+import { release } from 'node:os'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import type { ReportInventoryProblem } from '../../engine/inventory/parse.ts'
 import { toFileSystemError } from '../../engine/play/ending/stop.ts'
@@ -132,6 +133,9 @@ export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: rea
 }
 
 /** The shipped systems are skipped to save time: their tests lint them. */
+/** There, local hosts use the DNS of Windows, to which Docker Desktop adds its names. */
+const isWsl = (): boolean => /microsoft/i.test(release())
+
 function lintOwnObjects(catalog: Catalog, { lab, apps, known, app }: Files): readonly Finding[] {
   const names = app ? [app] : known.filter(system => !systems.includes(system)).map(({ name }) => name)
   const own = catalog.objects.filter(({ bundle }) => names.includes(bundle.system ?? ''))
@@ -149,7 +153,8 @@ function lintOwnObjects(catalog: Catalog, { lab, apps, known, app }: Files): rea
     outsideNetworks: lab.hosts.flatMap(({ vars }) => stringsAt(vars, `${roles.serviceNetwork.name}.except`)),
     // A Corefile in the inventory may define Docker's names.
     lacksDockerDesktop:
-      ['local', 'ec2'].includes(lab.provider) && !JSON.stringify(lab.vars).includes('docker.internal'),
+      (lab.provider === 'ec2' || (lab.provider === 'local' && !isWsl())) &&
+      !JSON.stringify(lab.vars).includes('docker.internal'),
   })
   return [...findings, ...findClusterObjects(catalog, own, appNames)]
 }

@@ -63,6 +63,7 @@ test.each([
     /^error.*Dockerfile:2 renames good to \/usr\/local\/bin\/counter/,
   ],
   ['FROM alpine / COPY good /usr/local/bin/counter', starts('good'), /^warning.*renames good/],
+  ['FROM alpine / RUN apk add curl / COPY good /app/', starts('good'), /^warning.*copies good/],
   ['FROM alpine / COPY good /app/', starts('good'), /^warning.*copies good to \/app\/good/],
   ['FROM scratch / COPY good /good', starts('/other'), /^error.*starts \/other, which is not in the image/],
   ['FROM scratch / COPY good /good / CMD /good', {}, /^error Dockerfile:3.*without a shell/],
@@ -103,6 +104,8 @@ test.each([
   ['FROM scratch / ADD root.tar.gz /', starts('/bin/sh')],
   ['FROM scratch / COPY lib /', starts('/bin/tally')],
   ['FROM golang AS build / FROM scratch / COPY --from=build /a /a', starts('/a')],
+  ['FROM alpine / COPY lib /usr/local/bin/ / CMD . /usr/local/bin/tally && s', {}],
+  ['FROM debian:13 / COPY tally /etc/tally/tally.conf / RUN apt-get install tally / CMD ["tally"]', {}],
   ['FROM alpine AS base / FROM base', starts('/a')],
 ])('no finding: %s', (dockerfile, container) => expect(inspect(dockerfile, container)).toEqual([]))
 

@@ -118,7 +118,9 @@ const isHarmless = (command: string): boolean => keepsPrograms.test(command) && 
 /** The first program that a script starts, apart from harmless commands. */
 function findFirstProgram(script: string): string | undefined {
   const command = splitCommands(script)?.find(each => !isHarmless(each))
-  return /^(?:\w+=[\w./:-]* )*(?:exec )?([\w./+-]+)(?: |$)/.exec(command ?? '')?.[1]
+  const program = /^(?:\w+=[\w./:-]* )*(?:exec )?([\w./+-]+)(?: |$)/.exec(command ?? '')?.[1]
+  // The shell itself reads that file, which may change the folder or the PATH.
+  return program === '.' || program === 'source' ? undefined : program
 }
 
 /** A file or folder that a `COPY` puts into the image. */
@@ -297,6 +299,9 @@ function describeAbsent(
   { dockerfile, base = '', layers }: Image,
 ): Verdict | undefined {
   const isEmpty = base === 'scratch'
+  // A package of that name may have installed the program.
+  const isNamed = ({ instruction: { name, text } }: Layer) => name === 'RUN' && text.includes(` ${basename(program)}`)
+  if (layers.some(isNamed)) return undefined
   for (const layer of plainBase.test(base) ? layers.filter(isCopy) : []) {
     const { sources = [], target } = readCopy(layer)
     const source = sources.find(each => basename(each) === basename(program))
