@@ -39,6 +39,9 @@ const maxFlushedPaths = 200
 /** Flushing a file system also waits for the data of other programs. */
 const flushSeconds = 300
 
+/** The exit status of `sendTree` if a link is in the place of a directory. Nothing was written. */
+export const linkStatus = 76
+
 /**
  * Writes entries that are no secrets, each directory before its content. Nothing is written until all files have arrived
  * and are on the disk; then each is replaced atomically.
@@ -126,10 +129,12 @@ function installScript(tree: Tree, archiveBytes: number, guard: string): string 
   const inner = parents.filter(path => path.length > root.length)
   return `set -eu; LC_ALL=C; export LC_ALL; trap 'exit 1' HUP INT TERM PIPE
 root=${quote(root)}; beside=$root; ${findExistingParent}
-case $(cp --version) in (*GNU*) ;; (*) exit 1 ;; esac
-for path in ${words([...new Set([...inner, ...directories.map(({ path }) => path)])])}; do [ ! -L "$path" ] || exit 1; done
+case $(cp --version) in (*GNU*) ;; (*) echo "cp is not GNU's" >&2; exit 1 ;; esac
+for path in ${words([...new Set([...inner, ...directories.map(({ path }) => path)])])}; do
+  [ ! -L "$path" ] || { printf '%s is a link, not a directory\\n' "$path" >&2; exit ${linkStatus}; }
+done
 if for path in "$beside/" ${words(inner)}; do [ ! -d "$path" ] || printf '%s\\0' "$path"; done |
-  xargs -0 ls -ldn -- | grep -q '^d.........+'; then exit 1; fi
+  xargs -0 ls -ldn -- | grep -q '^d.........+'; then echo 'a directory has an ACL' >&2; exit 1; fi
 stage=$beside/.andamio-${randomBytes(8).toString('hex')}; mkdir -m 0700 "$stage"; trap 'rm -rf "$stage"' EXIT; cd "$stage"
 mkdir tree; dd bs=64K count=${archiveBytes} iflag=fullblock,count_bytes status=none | tar -xmof -; cd tree
 ${files.length > 0 ? 'sha256sum -c --status ../sums' : ':'}

@@ -1,4 +1,4 @@
-import { isLink, type UploadEntry } from '../connection/connection.ts'
+import { isDirectory, isLink, type UploadEntry } from '../connection/connection.ts'
 import { countFittingEntries } from '../connection/upload.ts'
 import { countTreeEntries } from '../connection/upload-tree.ts'
 import type { Json } from '../report/events.ts'
@@ -38,6 +38,8 @@ export function uploadGroupOf(list: readonly AnyResource[], index: number, state
   const own = entryOf(list[index] as AnyResource, states)
   if (!own || isLink(own)) return []
   const nearby = takeFitting(own, listChanging(list, index, index + lookAhead, states), countFittingEntries)
+  // With `follow`, the top directory is written at its link's target. A tree with both paths would refuse that link.
+  if (isDirectory(own) && own.path !== list[index]?.id) return nearby
   const tree = takeFitting(own, listChanging(list, index, findFolderEnd(list, index), states), countTreeEntries)
   return tree.length > nearby.length ? tree : nearby
 }

@@ -19,7 +19,7 @@ import {
   type UploadGuard,
   uploadFailed,
 } from '../connection/upload.ts'
-import { sendTree } from '../connection/upload-tree.ts'
+import { linkStatus, sendTree } from '../connection/upload-tree.ts'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { Emit, Failure } from '../report/events.ts'
 import { fitsInArgument, quote } from '../shell/quote.ts'
@@ -146,15 +146,21 @@ export class HostWriterOverSsh implements HostWriter {
 
   /**
    * Returns false if the entry must be written alone: if there is no bundle, or if writing the bundle failed, so that
-   * an error belongs to one resource.
+   * an error belongs to one resource. Throws if a tree meets a link, which single uploads would follow.
    */
   async #putBundle(first: UploadEntry): Promise<boolean> {
     const { bundle = [] } = this.#parts
     if (bundle.length === 0) return false
     const entries = [first, ...bundle] as const
     if (countFittingEntries(entries) === entries.length) return (await this.#send(entries)).code === 0
-    const { code } = await this.#guarded(script => sendTree(this.#parts.connection, entries, this.#uploadGuard(script)))
-    return code === 0 || (await this.#putInParts(entries.filter(entry => !isLink(entry)))) > 0
+    const result = await this.#guarded(script => sendTree(this.#parts.connection, entries, this.#uploadGuard(script)))
+    if (result.code === 0) return true
+    const error = uploadFailed(result, this.host, first.path)
+    if (result.code === linkStatus) throw error
+    const text = `${this.host}: the upload from ${first.path} on was sent in small parts: ${error.failure.cause}`
+    const entry = { kind: 'detail', key: `upload ${this.host}:${first.path}` } as const
+    this.#parts.emit({ type: 'notice', level: 'info', text, closing: true, entry })
+    return (await this.#putInParts(entries.filter(one => !isLink(one)))) > 0
   }
 
   /**

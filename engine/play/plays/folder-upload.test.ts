@@ -172,6 +172,15 @@ describe('what the host has', () => {
     )
   })
 
+  test('the cause of a slower upload is a detail of the end', async () => {
+    await sh(`mkdir -p ${path}/1; setfacl -dm u:daemon:r ${path}/1`)
+    const { exit, events } = await upload(writeTree(70))
+    const details = events.flatMap(event =>
+      event.type === 'notice' && event.entry?.kind === 'detail' ? event.text : [],
+    )
+    expect([exit, details]).toEqual([0, [expect.stringContaining('a directory has an ACL')]])
+  })
+
   test('a mount within the folder gets its files', async () => {
     await sh(`mkdir -p ${path}/1; mount -t tmpfs -o mode=755 none ${path}/1`)
     const from = writeTree(6)
@@ -210,6 +219,27 @@ describe('a link on the host', () => {
     const { failure } = await upload(writeFolder({ 'a/file': 'new', 'a/b/more': '' }), { follow })
     expect(failure).toMatchObject({ code: 'path-occupied', next: expect.stringContaining('exclude') })
     expect(await listOutside()).toBe('file\nkept')
+  })
+
+  test('that appears just before a tree is sent is not followed', async () => {
+    await sh(`mkdir -p ${path}/0`)
+    const racing: Connection = {
+      ...host,
+      async exec(text, options) {
+        if (options.files) await sh(`[ -L ${path}/0 ] || { rm -r ${path}/0; ln -s ${path}-outside ${path}/0; }`)
+        return host.exec(text, options)
+      },
+    }
+    const { failure } = await upload(writeTree(70), {}, racing)
+    expect(failure).toMatchObject({ code: 'upload-failed', cause: `${path}/0 is a link, not a directory` })
+    expect(await listOutside()).toBe('file\nkept')
+  })
+
+  test('at the path itself takes a tree with follow, also if its target gets another mode', async () => {
+    await sh(`ln -s ${path}-outside ${path}`)
+    const from = writeFolder(Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`${at}`, ''])))
+    expect((await upload(from, { follow: true, mode: '0750' })).exit).toBe(0)
+    expect(await sh(`cd ${path}; stat -c %a .; ls | wc -l`)).toBe('750\n301')
   })
 
   test('in the place of a file is replaced', async () => {
