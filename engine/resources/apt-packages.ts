@@ -102,9 +102,12 @@ export function aptPackages(
       if (released.length > 0) await aptMark(on, 'unhold', released)
       try {
         await install(on, wanted, current, flags)
-      } finally {
-        if (released.length > 0) await aptMark(on, 'hold', released)
+      } catch (error) {
+        // What stopped apt may stop apt-mark too. The role's `aptHold` then restores the hold in the next run.
+        if (released.length > 0) await aptMark(on, 'hold', released).catch(() => undefined)
+        throw error
       }
+      if (released.length > 0) await aptMark(on, 'hold', released)
       if (automatic(current).length > 0) await aptMark(on, 'manual', automatic(current))
     },
   }

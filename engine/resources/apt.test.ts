@@ -142,6 +142,15 @@ test('a role upgrades a package that it holds itself, and the hold outlasts a fa
   ])
 })
 
+test("a hold that cannot be restored does not hide apt's error", async () => {
+  await root().sh(`apt-mark hold andamio-base
+printf '#!/bin/sh\ncase " $* " in (*" hold "*) exit 1 ;; esac; exec /usr/bin/apt-mark "$@"' >/usr/local/sbin/apt-mark
+chmod +x /usr/local/sbin/apt-mark`)
+  onTestFinished(async () => void (await root().sh('rm /usr/local/sbin/apt-mark; apt-mark unhold andamio-base')))
+  const list = asRole(aptPackages([{ name: 'andamio-base', version: '9.*' }]), aptHold(['andamio-base']))
+  expect(JSON.stringify(await failureOf(root(), list))).toContain('9.*')
+})
+
 test('a removal removes only the named packages', async () => {
   await aptPackages(['andamio-tool']).apply(root().writer, absent)
   const removal = aptPackagesAbsent(['andamio-base'])
