@@ -73,7 +73,7 @@ export async function converge(resource: AnyResource, context: ListContext): Pro
     return {
       outcome: changes.length > 0 ? 'would-change' : context.assumed?.(resource) ? 'assumed' : 'ok',
       changes,
-      warnings: resource.warnings?.(start, changes),
+      warnings: resource.warnings?.(start, changes, context.will),
       ...attributeTo(context.alteredBy(resource), changes),
     }
   }

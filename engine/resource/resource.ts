@@ -89,8 +89,11 @@ interface Predictions<S> {
 
 /** What a resource reports to the user besides its changes. */
 interface Explanations<S> {
-  /** Pure. Warnings about `changes`, such as data that they do not preserve. Also called if there are none. */
-  warnings?(current: Present<S> | Absent, changes: readonly Change[]): readonly string[]
+  /**
+   * Pure. Warnings about `changes`, such as data that they do not preserve. Also called if there are none. Only check
+   * mode passes `will`.
+   */
+  warnings?(current: Present<S> | Absent, changes: readonly Change[], will?: WillChange): readonly string[]
   /** Pure. Advice for the user if these differences remain after this or a later resource was applied. */
   adviseOn?(left: readonly Change[]): string | undefined
   /** Pure. The resource's current and desired texts, for `--diff`. */

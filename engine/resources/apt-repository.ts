@@ -5,11 +5,20 @@ import type { Failure } from '../report/events.ts'
 import type { HostShell } from '../resource/host-shell.ts'
 import { type Eventual, known, Late } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
-import { type Declarer, present, type Ref, type Resource, type WillChange } from '../resource/resource.ts'
+import {
+  type AnyResource,
+  absent,
+  type Declarer,
+  present,
+  type Ref,
+  type Resource,
+  type WillChange,
+} from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { aptUpdate, fetchLists } from './apt-get.ts'
 import { findConflictingOption, readSourceEntries, type SourceEntry, signersOf, sourcesScript } from './apt-sources.ts'
 import { compare, removal, sha256 } from './content.ts'
+import { removesLine } from './edit-file.ts'
 import {
   obstaclesAt,
   partBlocker,
@@ -20,7 +29,7 @@ import {
   rootFile,
   stateOf,
 } from './file-part.ts'
-import { formatPlace, isDeclaredAbsent, mayBeEdited } from './foreign-lines.ts'
+import { formatPlace, inEarlierRole, mayBeEdited, readNumberedLines, warnOfLikelyRefusal } from './foreign-lines.ts'
 import { checkName } from './names.ts'
 import { fingerprints, lastExpiry } from './openpgp.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
@@ -52,6 +61,10 @@ export type RepositoryState = {
   readonly lists: readonly string[]
   /** Entries of other files that may concern it. Absent if there are none. */
   readonly others?: readonly OtherEntry[]
+  /** Such entries that a role removes, but only after another resource has used apt. Absent if there are none. */
+  readonly removedLate?: readonly SourceEntry[]
+  /** Its sources file has something that andamio does not write. */
+  readonly isForeign?: true
 }
 
 /** `isAlone`: its file has no other repository. */
@@ -89,6 +102,10 @@ export function aptRepository(options: AptRepositoryOptions): Resource<Repositor
     known(list) === undefined ? !/\/(debian|ubuntu)\.sources$/.test(entry.file) : isSame(entry)
   const conflicting = (state: RepositoryState | null, will: WillChange): readonly OtherEntry[] =>
     lastingEntries(state, will).filter(entry => isSame(entry) && conflictOf(name, entry))
+  function findConflict(state: RepositoryState | null, will: WillChange): Failure | undefined {
+    const [conflict] = conflicting(state, will)
+    return conflict ? sourceConflict(name, conflict) : findKeyInUse(name, known(uri), known(key), state, will)
+  }
   return {
     kind: 'apt-repository',
     id: name,
@@ -103,16 +120,23 @@ export function aptRepository(options: AptRepositoryOptions): Resource<Repositor
     },
     refuse: (current, will) => {
       const state = stateOf(current)
-      const [conflict] = conflicting(state, will)
       return (
         files(state ?? undefined)
           .map(({ file, found }) => partBlocker(file)(present({ file: found }), will))
           .find(Boolean) ??
         findExpiredKey(name, known(key)) ??
-        (conflict ? sourceConflict(name, conflict) : findKeyInUse(name, known(uri), known(key), state, will))
+        findConflict(state, will)
       )
     },
-    warnings: current => [
+    warnings: (current, _, will) => [
+      ...warnOfForeignFile(name, stateOf(current), 'replaced, and removing the repository later deletes it'),
+      ...warnOfLikelyRefusal(certain => findConflict(stateOf(current), certain), will),
+      ...(stateOf(current)?.removedLate ?? [])
+        .filter(entry => isSame(entry) && conflictOf(name, entry))
+        .map(
+          entry =>
+            `${formatPlace(entry)} conflicts with the apt repository ${name}, so apt fails until it is removed. Declare its removal before the repository.`,
+        ),
       ...files(stateOf(current) ?? undefined).flatMap(({ file, found }) =>
         partWarnings(file)(present({ file: found })),
       ),
@@ -154,10 +178,14 @@ const repositoryIn = (file: string): Ref => ({ kind: 'apt-repository', id: basen
 const lastingEntries = (state: RepositoryState | null, will: WillChange): readonly OtherEntry[] =>
   (state?.others ?? []).filter(({ file }) => !mayBeEdited(file, will) && !will.change(repositoryIn(file)))
 
+/** Install pages use the same paths, such as Docker's docker.sources and docker.asc. */
+const warnOfForeignFile = (name: string, state: RepositoryState | null, fate: string): readonly string[] =>
+  state?.isForeign ? [`${sourcesFile(name)} was not written by andamio. It is ${fate}.`] : []
+
 const adviseRemoval = ({ file, isAlone }: OtherEntry): string =>
   isAlone
-    ? `On the host, run \`sudo rm ${file}\`, then run again. Installed packages stay. In a role, declare fileAbsent('${file}') first.`
-    : `On the host, remove that entry from ${file}, then run again. Installed packages stay. In a role, declare an editFile first.`
+    ? `On the host, run \`sudo rm ${file}\`, then run again. Installed packages stay. ${inEarlierRole}, declare fileAbsent('${file}') first.`
+    : `On the host, remove that entry from ${file}, then run again. Installed packages stay. ${inEarlierRole}, declare an editFile first.`
 
 const sourceConflict = (name: string, entry: OtherEntry): Failure => ({
   code: 'declared-elsewhere',
@@ -279,7 +307,10 @@ export function aptRepositoryAbsent(name: string): Resource<RepositoryState> {
     },
     warnings(current) {
       const entry = this.site && stateOf(current)?.others?.find(isNamesake)
-      return entry ? [`${formatPlace(entry)} is not a file of aptRepository, so it stays. fileAbsent removes it.`] : []
+      return [
+        ...warnOfForeignFile(name, stateOf(current), 'deleted with the repository'),
+        ...(entry ? [`${formatPlace(entry)} is not a file of aptRepository, so it stays. fileAbsent removes it.`] : []),
+      ]
     },
     refuse: (current, will) => {
       const { source, pin, key } = stateOf(current) ?? {}
@@ -296,22 +327,49 @@ export function aptRepositoryAbsent(name: string): Resource<RepositoryState> {
   }
 }
 
-/** Returns the entries of other files that `matter` or use this repository's key, unless a role removes their file. */
-function readOtherEntries(
+/** Whether a resource removes the entry that starts with `line`, or its whole file. */
+function removesEntry(resource: AnyResource, file: string, line: string): boolean {
+  const refs = [{ kind: 'file', id: file }, repositoryIn(file)]
+  if (!refs.some(({ kind, id }) => resource.kind === kind && resource.id === id)) return false
+  return removesLine(resource, line) ?? resource.diff(absent, { change: () => false }).length === 0
+}
+
+/** Returns when a role of the host removes an entry, even in a later play. `late` is after a use of apt. Slow. */
+function findRemoval(name: string, file: string, line: string, declarer?: Declarer): 'in time' | 'late' | undefined {
+  // The list starts with a copy of the current play, so only the last occurrences are in the playbook's order.
+  const all = declarer?.listAll().map(({ resource }) => resource) ?? []
+  const end = all.findLastIndex(resource => removesEntry(resource, file, line))
+  if (end < 0) return undefined
+  const start = all.findLastIndex(({ kind, id }) => kind === 'apt-repository' && id === name)
+  const usesApt = ({ kind }: Ref): boolean => kind.startsWith('apt-') && kind !== 'apt-repository'
+  return all.slice(start, end).some(usesApt) ? 'late' : 'in time'
+}
+
+/** Reads the repository's own file, and the entries of other files that `matter` or use its key. */
+function readSources(
   output: string,
   name: string,
   matters: (entry: SourceEntry) => boolean,
   declarer: Declarer | undefined,
-): readonly OtherEntry[] {
-  const all = readSourceEntries(output).filter(({ file }) => file !== sourcesFile(name))
-  const isRemoved = (file: string): boolean =>
-    [{ kind: 'file', id: file }, repositoryIn(file)].some(ref => isDeclaredAbsent(ref, declarer))
-  return all
-    .filter(entry => (matters(entry) || usesKeyOf(name, entry)) && !isRemoved(entry.file))
-    .map(entry => ({
-      ...entry,
-      isAlone: all.every(one => one.file !== entry.file || listName(one) === listName(entry)),
-    }))
+): Pick<RepositoryState, 'others' | 'removedLate' | 'isForeign'> {
+  const all = readSourceEntries(output)
+  const lineOf = ({ file, line }: SourceEntry): string =>
+    readNumberedLines(output).find(one => one.file === file && one.line === line)?.text ?? ''
+  const related = all
+    .filter(entry => entry.file !== sourcesFile(name) && (matters(entry) || usesKeyOf(name, entry)))
+    .map(entry => ({ entry, when: findRemoval(name, entry.file, lineOf(entry), declarer) }))
+  const isAlone = (entry: SourceEntry): boolean =>
+    all.every(one => one.file !== entry.file || listName(one) === listName(entry))
+  const others = related.flatMap(({ entry, when }) => (when ? [] : [{ ...entry, isAlone: isAlone(entry) }]))
+  const removedLate = related.flatMap(({ entry, when }) => (when === 'late' ? [entry] : []))
+  const isForeign = all
+    .filter(({ file }) => file === sourcesFile(name))
+    .some((entry, index) => index > 0 || !usesKeyOf(name, entry) || Object.keys(entry.options).length > 1)
+  return {
+    ...(others.length > 0 && { others }),
+    ...(removedLate.length > 0 && { removedLate }),
+    ...(isForeign && { isForeign }),
+  }
 }
 
 const repositoryProbe = (
@@ -334,13 +392,12 @@ const repositoryProbe = (
   parse: output => {
     const files = section(output, 'files')
     const lists = section(output, 'lists').split('\n').filter(Boolean)
-    const others = readOtherEntries(section(output, 'sources'), name, matters, declarer)
     return present({
       source: readPath(files, sourcesFile(name)),
       key: readPath(files, keyringFile(name)),
       pin: readPath(files, pinFile(name)),
       lists: [...new Set(lists.map(list => list.replace(/(In)?Release$/, '')))],
-      ...(others.length > 0 && { others }),
+      ...readSources(section(output, 'sources'), name, matters, declarer),
     })
   },
 })

@@ -4,9 +4,11 @@ import type { AnyResource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { whyNotReadOnly } from '../shell/testing/read-only.ts'
 import { suiteNeeds } from '../testing/needs.ts'
+import { aptPackages } from './apt-packages.ts'
 import { aptRepository, aptRepositoryAbsent, renderSource } from './apt-repository.ts'
 import { sourcesScript } from './apt-sources.ts'
-import { fileAbsent } from './file.ts'
+import { editFile } from './edit-file.ts'
+import { file, fileAbsent } from './file.ts'
 import { probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { asRole, failureOf, refusalOf, runAsPredicted, runList } from './testing/run-list.ts'
@@ -63,6 +65,45 @@ test.each<[string, () => readonly AnyResource[]]>([
   const changes = await runAsPredicted(root(), ...list())
   expect(changes.map(({ attribute }) => attribute).sort()).toEqual(['key', 'lists', 'source', 'state'])
   await root().sh('apt-get update')
+})
+
+test('a later edit excuses a conflict only if it removes that line', async () => {
+  await write('/etc/apt/sources.list', `deb cdrom:x ./\n${byHand}`)
+  const withEdit = (remove: RegExp) =>
+    asRole(repository(), editFile({ path: '/etc/apt/sources.list', edits: [{ remove }] }))
+  expect(await failureOf(root(), withEdit(/cdrom/), true)).toMatchObject({
+    code: 'declared-elsewhere',
+    next: expect.stringContaining('stage: before-cluster'),
+  })
+  await runAsPredicted(root(), ...withEdit(/cdrom|srv/))
+  await root().sh('apt-get update')
+})
+
+test('a removal that comes after a use of apt gets a warning', async () => {
+  await write(`${folder}/lab.list`, byHand)
+  const [removal, packages] = [fileAbsent(`${folder}/lab.list`), aptPackages(['andamio-tool'])]
+  const warningsOf = async (...list: readonly AnyResource[]) =>
+    (await runList(root(), asRole(...list).slice(0, 1), true)).warnings
+  expect(await warningsOf(repository(), removal, packages)).toEqual([])
+  expect(await warningsOf(repository(), packages, removal)).toEqual([expect.stringContaining('lab.list:1 conflicts')])
+})
+
+test('the check warns of a conflict that only an earlier command could end', async () => {
+  await write(`${folder}/lab.list`, byHand)
+  const command = { ...file({ path: '/srv/new', content: '' }), kind: 'command' }
+  const warningsOf = async (...list: readonly AnyResource[]) => (await runList(root(), list, true)).warnings
+  expect(await warningsOf(command, repository())).toEqual([expect.stringMatching(/lab.list:1 .* The run stops here/)])
+  expect(await warningsOf(command, fileAbsent(`${folder}/lab.list`), repository())).toEqual([])
+})
+
+test('a file that was written by hand at our own path gets a warning', async () => {
+  const source = renderSource({ name: 'lab', uri: 'file:/srv/repo/', suite: '/', components: [] })
+  await write(`${folder}/lab.sources`, `${source}Architectures: amd64`)
+  const warning = [expect.stringContaining('lab.sources was not written by andamio')]
+  expect((await runList(root(), [aptRepositoryAbsent('lab')], true)).warnings).toEqual(warning)
+  expect((await runList(root(), [repository()])).warnings).toEqual(warning)
+  for (const resource of [repository(), aptRepositoryAbsent('lab')])
+    expect((await runList(root(), [resource])).warnings).toEqual([])
 })
 
 test('a repository may be renamed, but not declared twice', async () => {

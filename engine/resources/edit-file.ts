@@ -126,6 +126,10 @@ function editedFile(options: EditFileOptions): Resource<PathState> {
   return resource
 }
 
+/** Whether an `editFile` has a `remove` for this line. Undefined for any other resource. */
+export const removesLine = (resource: Ref, line: string): boolean | undefined =>
+  (resource as Partial<EditedFile>).editing?.edits.some(edit => 'remove' in edit && applyEdit(`${line}\n`, edit) === '')
+
 /** Returns undefined if the two ask for different modes or owners. */
 function joinEdits(first: EditFileOptions, second: EditFileOptions): Resource<PathState> | undefined {
   const valuesOf = <K extends keyof EditFileOptions>(option: K) => [

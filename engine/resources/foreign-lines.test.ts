@@ -1,11 +1,12 @@
 /** Resources on a host where other files declare the same thing. test/hosts/past.e2e.ts also applies them. */
-import { beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import type { HostProbe } from '../resource/probe.ts'
 import type { AnyResource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
 import { whyNotReadOnly } from '../shell/testing/read-only.ts'
 import { needs } from '../testing/needs.ts'
 import { editFile } from './edit-file.ts'
+import { file } from './file.ts'
 import { firewall } from './firewall.ts'
 import { kernelModules } from './kernel-modules.ts'
 import { mount, mountAbsent } from './mount.ts'
@@ -13,6 +14,7 @@ import { nfsExport, nfsExportAbsent } from './nfs-export.ts'
 import { probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
 import { asRole, failureOf, refusalOf, runList } from './testing/run-list.ts'
+import { systemdUnit } from './unit.ts'
 
 const root = usePrivateRoot()
 const write = (path: string, ...lines: readonly string[]) => root().sh(sh`printf '%s\n' ${lines} >${path}`)
@@ -42,6 +44,15 @@ describe('fstab', () => {
     expect((await check(mountAbsent('/mnt/mi'))).changes).toEqual([])
   })
 
+  test('an edit of another line does not hide it', async () => {
+    await write('/etc/fstab', '/swap none swap sw', 'old /mnt/mi\\040música tmpfs ro')
+    const edit = editFile({ path: '/etc/fstab', edits: [{ remove: /swap/ }] })
+    await root().sh(sh`mount -t tmpfs old ${where}`)
+    onTestFinished(async () => void (await root().sh(sh`umount ${where}`)))
+    const { warnings } = await check(...asRole(mountAbsent(where), edit))
+    expect(warnings).toEqual([expect.stringContaining(`/etc/fstab:2 mounts ${where} at boot`)])
+  })
+
   test('mount warns of a line with another source', async () => {
     await write('/etc/fstab', 'UUID=1 /mnt/a ext4 defaults', 'UUID=2 /mnt/a ext4 ro,noauto', '/dev/old /mnt/a ext4 ro')
     const { warnings } = await check(mount({ what: 'UUID=1', where: '/mnt/a', type: 'ext4' }))
@@ -51,11 +62,32 @@ describe('fstab', () => {
   test('a mount that was made by hand is found, also by a link to its device', async () => {
     await root().sh(sh`: >/etc/fstab; mount -t tmpfs private /dev/shm; ln -s /dev/null /dev/shm/link
 mount -t tmpfs /dev/null ${where}`)
-    expect((await check(mountAbsent(where))).changes).toMatchObject([{ after: 'absent' }])
+    expect((await check(mountAbsent(where))).changes).toMatchObject([
+      { after: 'absent', loses: [{ what: `the files in the tmpfs at ${where}` }] },
+    ])
     const sourceFor = (what: string) => probeState(root(), mount({ what, where, type: 'tmpfs' }))
     expect(await sourceFor('/dev/shm/link')).toHaveProperty('state.mounted.source', '/dev/shm/link')
     expect(await sourceFor('/dev/zero')).toHaveProperty('state.mounted.source', '/dev/null')
   })
+})
+
+test('a reload that systemd wants for all units counts only for one whose files have changed', async () => {
+  // As unit_need_daemon_reload of systemd 255 (src/core/unit.c) answers while unit_file_state_outdated is set.
+  const systemctl = sh`case $* in
+  (*init.scope) cat /srv/all ;;
+  (*FragmentPath*) printf '/srv/a.service\n\n/srv/one.conf\n' ;;
+  (*) printf 'Id=a.service\nLoadState=loaded\nActiveState=inactive\nNeedDaemonReload=yes\n' ;;
+esac`
+  await root().sh('rm -f /usr/local/sbin/systemctl; mkdir -p /run/systemd/generator')
+  await write('/usr/local/sbin/systemctl', '#!/bin/sh', systemctl)
+  async function listChangesAfter(script: string): Promise<readonly string[]> {
+    await root().sh(`chmod +x /usr/local/sbin/systemctl; cd /srv; echo yes >all
+touch -d '2 hours ago' a.service one.conf; touch -d '1 hour ago' /run/systemd/generator; ${script}`)
+    return (await check(...asRole(systemdUnit({ name: 'a' })))).changes.map(({ attribute }) => attribute)
+  }
+  expect(await listChangesAfter(':')).toEqual([])
+  for (const script of ['touch a.service', 'touch one.conf', 'rm one.conf', 'echo no >all'])
+    expect(await listChangesAfter(script), script).toEqual(['daemon-reload'])
 })
 
 describe('exports', () => {
@@ -71,14 +103,16 @@ describe('exports', () => {
   test.each([
     ['/etc/exports', '"/srv/TV Shows" *(rw)'],
     ['/etc/exports.d/old.exports', ' /srv/TV\\040Shows/\t*(rw)'],
-  ])('a line of %s is named by the check and the run', async (file, line) => {
+  ])('a line of %s is named by the check and the run', async (exports, line) => {
     await write('/etc/exports', '/srv/TV *(rw)')
-    await write(file, `# ${line}`, line)
+    await write(exports, `# ${line}`, line)
     for (const resource of asRole(narrowed()).concat(asRole(nfsExportAbsent(path)))) {
       expect(await refusalOf(root(), resource)).toBe('declared-elsewhere')
-      expect(await messageOf(resource)).toBe(`${file}:2 exports ${path} too`)
+      expect(await messageOf(resource)).toBe(`${exports}:2 exports ${path} too`)
+      const command = { ...file({ path: '/srv/new', content: '' }), kind: 'command' }
+      expect((await check(command, resource)).warnings).toEqual([expect.stringContaining('too. The run stops here')])
     }
-    expect(await messageOf(editFile({ path: file, edits: [{ remove: /Shows/ }] }), narrowed())).toBeUndefined()
+    expect(await messageOf(editFile({ path: exports, edits: [{ remove: /Shows/ }] }), narrowed())).toBeUndefined()
     expect(await check(nfsExportAbsent(path)), "the lab's own removal").toMatchObject({ changes: [], warnings: [] })
   })
 })
@@ -111,6 +145,7 @@ test.each([
   mount({ what: 'UUID=1', where: '/mnt/a b', type: 'ext4' }),
   mount({ what: '/srv/a b', where: '/mnt/a', type: 'none', options: ['bind'] }),
   nfsExportAbsent('/srv'),
+  ...asRole(systemdUnit({ name: 'a' })),
   kernelModules(['overlay'], { name: 'odd' }),
 ] as readonly AnyResource[])('the probe of $kind $id only reads', ({ probe }) => {
   const { script, keys } = probe as HostProbe<never>

@@ -1,5 +1,6 @@
 /** Lines of files that a resource does not own, but that declare the same thing: /etc/fstab, /etc/exports, apt's sources. */
-import { type AnyResource, absent, type Declarer, type Ref, type WillChange } from '../resource/resource.ts'
+import type { Failure } from '../report/events.ts'
+import type { Ref, WillChange } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { unescapeMount } from './path-state.ts'
 import { isWithin } from './prerequisites.ts'
@@ -28,26 +29,35 @@ export function readNumberedLines(output: string): readonly NumberedLine[] {
   })
 }
 
+const mayEditAnyFile = ({ kind }: Ref): boolean => ['command', 'read', 'role'].includes(kind)
+
 /**
  * Whether an earlier change may remove a line of this file, so that check mode must not refuse because of it. Packages
  * and services do not count: they leave an administrator's lines alone.
  */
 export function mayBeEdited(file: string, will: WillChange): boolean {
-  const mayEdit = ({ kind, id }: Ref): boolean =>
-    ['command', 'read', 'role'].includes(kind) ||
-    (['file', 'directory', 'folder-pruned'].includes(kind) && isWithin(file, id))
+  const mayEdit = (ref: Ref): boolean =>
+    mayEditAnyFile(ref) || (['file', 'directory', 'folder-pruned'].includes(ref.kind) && isWithin(file, ref.id))
   return will.earlier?.().some(mayEdit) ?? false
 }
 
-/** Whether any role of the host declares this resource as absent, even in a later play. Slow. */
-export function isDeclaredAbsent({ kind, id }: Ref, declarer: Declarer | undefined): boolean {
-  const removes = (other: AnyResource): boolean =>
-    other.kind === kind && other.id === id && other.diff(absent, { change: () => false }).length === 0
-  return declarer?.listAll().some(({ resource }) => removes(resource)) ?? false
+/** In check mode, names the conflict that `find` does not refuse only because an earlier command may end it. */
+export function warnOfLikelyRefusal(
+  find: (will: WillChange) => Failure | undefined,
+  will: WillChange | undefined,
+): readonly string[] {
+  const failure = will && find({ ...will, earlier: () => will.earlier?.().filter(ref => !mayEditAnyFile(ref)) ?? [] })
+  return failure ? [`${failure.message}. The run stops here, unless an earlier step removes that line.`] : []
 }
+
+/** Roles of the inventory run after the lab's own, unless they have this stage. */
+export const inEarlierRole = 'In a role (with stage: before-cluster, to precede the built-in ones)'
 
 /** Decodes the octal escapes of fstab(5) and exports(5), and drops a final slash. */
 export const decodePath = (word: string): string => unescapeMount(word).replace(/(?<=.)\/+$/, '')
 
-export const adviseOnLine = ({ file }: LinePlace): string =>
-  `On the host, remove that line from ${file}, then run again. In a role, declare editFile({ path: '${file}', edits: [{ remove: /.../ }] }) first.`
+export const adviseOnHost = ({ file }: LinePlace): string =>
+  `On the host, remove that line from ${file}, then run again.`
+
+export const adviseOnLine = (place: LinePlace): string =>
+  `${adviseOnHost(place)} ${inEarlierRole}, declare editFile({ path: '${place.file}', edits: [{ remove: /.../ }] }) first.`

@@ -13,7 +13,7 @@ import {
   withFile,
 } from './file-part.ts'
 import {
-  adviseOnLine,
+  adviseOnHost,
   formatPlace,
   type LinePlace,
   mayBeEdited,
@@ -58,7 +58,8 @@ function findDisabledModule(state: ModulesState | null, will: WillChange): Failu
     line && {
       code: 'declared-elsewhere',
       message: `${formatPlace(line)} disables the kernel module ${line.module}`,
-      next: adviseOnLine(line),
+      // No role of the inventory precedes the one that loads the lab's modules.
+      next: adviseOnHost(line),
     }
   )
 }

@@ -1,4 +1,4 @@
-import type { Failure } from '../report/events.ts'
+import type { Change, Failure } from '../report/events.ts'
 import { type Eventual, known, Late } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import {
@@ -106,13 +106,13 @@ export function mount({ what, where, type, options = [] }: MountOptions): Resour
       ...(current.is === 'present' && current.state.mounted ? diffSource(current.state.mounted) : []),
     ],
     refuse: partBlocker(file),
-    warnings: (current, changes) => [
+    warnings: current => [
       ...partWarnings(file)(current),
-      ...linesToWarnOf(current, changes.length > 0)
+      ...linesAtBoot(current)
         .filter(line => known(source) !== undefined && resolveTag(line.source) !== known(source))
         .map(
           line =>
-            `${formatPlace(line)} has ${line.source} for ${where}, which \`mount -a\` may mount on top. Remove that line.`,
+            `${formatPlace(line)} has ${line.source} for ${where}, which \`mount -a\` may mount on top. ${adviseRemoval(line)}`,
         ),
     ],
     texts: current => [partText('file', file, current.is === 'present' ? current.state.file : null)],
@@ -150,9 +150,20 @@ function withFstab(probe: HostProbe<UnitState>, where: string, declarer?: Declar
   }
 }
 
-/** Leaves out a line that the run that changes the mount may also remove. */
-const linesToWarnOf = (current: Present<MountState> | Absent, isChanging: boolean): readonly FstabLine[] =>
-  (stateOf(current)?.fstab ?? []).filter(({ atBoot, isManaged }) => atBoot && !(isManaged && isChanging))
+const linesAtBoot = (current: Present<MountState> | Absent): readonly FstabLine[] =>
+  (stateOf(current)?.fstab ?? []).filter(({ atBoot }) => atBoot)
+
+/** A role that edits fstab may edit only other lines. */
+const adviseRemoval = ({ isManaged }: FstabLine): string =>
+  isManaged ? 'Remove that line, unless your role already does.' : 'Remove that line.'
+
+/** A file system in memory loses its files. Those of a mount that a role has declared are known to be temporary. */
+function mountRemoval(where: string, state: MountState | null): readonly Change[] {
+  const type = state?.mounted?.type
+  if (state?.file || (type !== 'tmpfs' && type !== 'ramfs')) return removal()
+  const loses = [{ what: `the files in the ${type} at ${where}`, consent: 'given' }] as const
+  return removal().map(change => ({ ...change, loses }))
+}
 
 const hasOtherSource = (current: Present<UnitState> | Absent, diffSource: (mounted: Mounted) => readonly unknown[]) =>
   current.is === 'present' && current.state.mounted !== null && diffSource(current.state.mounted).length > 0
@@ -163,7 +174,8 @@ const markStale = (current: Present<UnitState> | Absent): Present<UnitState> | A
 
 /**
  * Removes the mount, now and at boot, also one that was made by hand. Fails if it is in use. It is refused while a line
- * of fstab mounts it at boot, unless a role edits that file.
+ * of fstab mounts it at boot, unless a role edits that file; the line then gets a warning. A tmpfs or ramfs that was
+ * mounted by hand is reported as a loss of data.
  */
 export function mountAbsent(where: string): Resource<MountState> {
   const unit = mountUnit(checkWhere(where))
@@ -178,15 +190,15 @@ export function mountAbsent(where: string): Resource<MountState> {
     probe: withFstab(probe, where),
     probeFor: declarer => withFstab(probe, where, declarer),
     diff: (current, will) =>
-      hasLinks(stateOf(current)) || stateOf(current)?.mounted || findLine(current, will) ? removal() : [],
+      hasLinks(stateOf(current)) || stateOf(current)?.mounted || findLine(current, will)
+        ? mountRemoval(where, stateOf(current))
+        : [],
     refuse: (current, will) => {
       const line = findLine(current, will)
       return line ? mountedAtBoot(where, line) : removalBlocker(path)(current, will)
     },
-    warnings: (current, changes) =>
-      linesToWarnOf(current, changes.length > 0).map(
-        line => `${formatPlace(line)} mounts ${where} at boot. Remove that line.`,
-      ),
+    warnings: current =>
+      linesAtBoot(current).map(line => `${formatPlace(line)} mounts ${where} at boot. ${adviseRemoval(line)}`),
     apply: async (on, current) => {
       await on.run(unitRemoval(unit, path, hasLinks(stateOf(current))), {
         what: `unmount ${where}`,

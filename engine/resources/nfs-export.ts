@@ -13,6 +13,7 @@ import {
   mayBeEdited,
   numberedLinesScript,
   readNumberedLines,
+  warnOfLikelyRefusal,
 } from './foreign-lines.ts'
 import { checkName, checkPath } from './names.ts'
 import { heading, type PathState, pathScript, readPath, section } from './path-state.ts'
@@ -82,6 +83,9 @@ const warnOfOtherExports = (path: string, current: Found, changes: readonly Chan
   (changes.length === 0 ? (exportStateOf(current).elsewhere ?? []) : []).map(
     line => `${formatPlace(line)} exports ${path} too, at the latest after a reboot. Remove that line.`,
   )
+
+const warnOfExportRefusal = (path: string, current: Found, will: WillChange | undefined): readonly string[] =>
+  warnOfLikelyRefusal(certain => findOtherExport(path, exportStateOf(current), certain), will)
 
 /** The clients of one or more declarations, and the options of each. */
 interface Grants {
@@ -186,9 +190,10 @@ function exportTo(path: string, grants: Grants, others: Eventual<OtherClients>):
       findNameClash(path, exportStateOf(current)) ??
       findOtherExport(path, exportStateOf(current), will) ??
       partBlocker(file)(current, will),
-    warnings: (current, changes) => [
+    warnings: (current, changes, will) => [
       ...partWarnings(fileFor(desiredClients(current)))(current),
       ...warnOfOtherExports(path, current, changes),
+      ...(changes.length > 0 ? warnOfExportRefusal(path, current, will) : []),
     ],
     texts: current => [partText('file', fileFor(desiredClients(current)), exportStateOf(current).file)],
     apply: async (on, current) => {
@@ -215,7 +220,10 @@ export function nfsExportAbsent(path: string): Resource<ExportState> {
     refuse: (current, will) =>
       (mustEnd(current) ? findOtherExport(path, exportStateOf(current), will) : undefined) ??
       removalBlocker(file)(current, will),
-    warnings: (current, changes) => (resource.site ? warnOfOtherExports(path, current, changes) : []),
+    warnings: (current, changes, will) => [
+      ...(resource.site ? warnOfOtherExports(path, current, changes) : []),
+      ...(changes.length > 0 && mustEnd(current) ? warnOfExportRefusal(path, current, will) : []),
+    ],
     apply: async on => {
       const script = sh`rm -f -- ${file}; if command -v exportfs >/dev/null; then exportfs -ra; fi`
       await on.run(script, { what: `stop exporting ${path}` })

@@ -37,11 +37,13 @@ interface UnitProbeOptions {
   readonly bindOf?: string | undefined
   /** Source that may be a link to a device. The kernel's table has another name of that device. */
   readonly device?: string | undefined
+  /** Does not count a daemon-reload that systemd wants for all units, unless a file of this one has changed. */
+  readonly verifiesReload?: boolean
 }
 
 /** All units of a play are read by one `systemctl show`; mounts are read from the kernel's table, because stat may hang. */
 export function unitProbe(options: UnitProbeOptions): HostProbe<UnitState> {
-  const { unit, inputs, file, where, bindOf, device } = options
+  const { unit, inputs, file, where, bindOf, device, verifiesReload } = options
   const watchedPaths = file ? [...inputs, file] : inputs
   return {
     of: 'host',
@@ -53,6 +55,7 @@ export function unitProbe(options: UnitProbeOptions): HostProbe<UnitState> {
       ...(where ? [`where ${where}`] : []),
       ...(bindOf ? [`bind ${bindOf}\t${where}`] : []),
       ...(device ? [`device ${device}`] : []),
+      ...(verifiesReload ? [`reload ${unit}`] : []),
     ],
     script: unitScript,
     timeoutSeconds: secondsToHash(inputs),
@@ -61,6 +64,8 @@ export function unitProbe(options: UnitProbeOptions): HostProbe<UnitState> {
       const properties = readUnit(section(output, 'units'), unit)
       const found = file ? readPath(section(output, 'files'), file) : null
       if (properties.LoadState === 'not-found' && !found) return absent
+      const isUnchanged = verifiesReload && section(output, 'unchanged').split('\n').includes(unit)
+      const needsReload = properties.NeedDaemonReload === 'yes' && !isUnchanged
       return present({
         ...(properties.Id && properties.Id !== unit && { id: properties.Id }),
         load: properties.LoadState ?? '',
@@ -70,7 +75,7 @@ export function unitProbe(options: UnitProbeOptions): HostProbe<UnitState> {
           file && !found ? (properties.UnitFileState ?? '') : readEnabled(output, unit, properties.UnitFileState ?? ''),
         stale: [
           ...findStaleInputs(output, unit, properties.InvocationID ?? '', watchedPaths, file),
-          ...(properties.NeedDaemonReload === 'yes' || hasUnloadedDropIns(output, unit, properties) ? [unitFiles] : []),
+          ...(needsReload || hasUnloadedDropIns(output, unit, properties) ? [unitFiles] : []),
         ],
         file: found,
         mounted: where ? readMount(section(output, 'mounts'), options) : null,
@@ -104,6 +109,7 @@ function unitScript(keys: readonly string[]): string {
     keysOfKind('input', keys),
     keysOfKind('where', keys),
   ]
+  const reloads = keysOfKind('reload', keys)
   const properties = 'Id,Names,LoadState,ActiveState,UnitFileState,InvocationID,NeedDaemonReload,DropInPaths'
   return [
     sh`command -v systemctl >/dev/null || { echo 'no systemctl'; exit 0; }`,
@@ -114,6 +120,7 @@ function unitScript(keys: readonly string[]): string {
   for file in /etc/systemd/system/"$unit".d/*.conf /run/systemd/system/"$unit".d/*.conf /usr/lib/systemd/system/"$unit".d/*.conf
   do if [ -s "$file" ]; then echo "$file"; fi; done
 done`,
+    ...(reloads.length > 0 ? [heading('unchanged'), unchangedUnitsScript(reloads)] : []),
     heading('boot'),
     bootScript(units),
     missingLinksScript(units),
@@ -129,6 +136,27 @@ done`,
     mounts.length > 0 ? mountsScript(keys) : '',
     ':',
   ].join('\n')
+}
+
+/**
+ * After any `systemctl enable --no-reload`, systemd 255 wants a reload for every unit, even for init.scope, which has no
+ * file. Then prints the units whose files are older than the last reload, which ran the generators.
+ */
+function unchangedUnitsScript(units: readonly string[]): string {
+  const checkUnit = (unit: string): string =>
+    sh`paths=$(systemctl show --property=FragmentPath,SourcePath,DropInPaths --value -- ${unit}) &&
+  are_older && printf '%s\n' ${unit}`
+  return sh`are_older() {
+  for path in $paths; do
+    case $path in (/run/systemd/generator*) continue ;; esac
+    [ -e "$path" ] && [ "$path" -ot /run/systemd/generator ] || return 1
+  done
+}
+case $shown in (*NeedDaemonReload=yes*)
+if [ "$(systemctl show --property=NeedDaemonReload --value -- init.scope)" = yes ]; then
+${raw(units.map(checkUnit).join('\n'))}
+fi ;;
+esac`
 }
 
 /** Of fstab's options, which may include a password, only whether they have `noauto` is printed. */

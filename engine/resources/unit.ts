@@ -286,12 +286,14 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
     ...(reload && { reload }),
     ...(validate !== undefined && { validate }),
   }
+  const probed = { unit, inputs, ...(file && { file: file.path }) }
   const resource: Resource<UnitState> = {
     kind: 'systemd-unit',
     id: unit,
     after: [...watches, { kind: 'file', id: ownFile(unit) }],
     watches,
-    probe: unitProbe({ unit, inputs, ...(file && { file: file.path }) }),
+    probe: unitProbe(probed),
+    ...(!running && { probeFor: () => unitProbe({ ...probed, verifiesReload: true }) }),
     ...(running && { health: unitHealth(unit) }),
     ...((reload || validate) && { wish: { reload: reload ?? false, validate: validate ?? '' } }),
     diff: (current, will) => {
