@@ -673,8 +673,11 @@ interface Predictions<S> {
 }
 /** What a resource reports to the user besides its changes. */
 interface Explanations<S> {
-  /** Pure. Warnings about `changes`, such as data that they do not preserve. Also called if there are none. */
-  warnings?(current: Present<S> | Absent, changes: readonly Change[]): readonly string[];
+  /**
+   * Pure. Warnings about `changes`, such as data that they do not preserve. Also called if there are none. Only check
+   * mode passes `will`.
+   */
+  warnings?(current: Present<S> | Absent, changes: readonly Change[], will?: WillChange): readonly string[];
   /** Pure. Advice for the user if these differences remain after this or a later resource was applied. */
   adviseOn?(left: readonly Change[]): string | undefined;
   /** Pure. The resource's current and desired texts, for `--diff`. */
@@ -1267,7 +1270,9 @@ type RepositoryState = {
   readonly key: PathState | null;
   readonly pin: PathState | null; /** Names of the releases whose lists were fetched, as files under /var/lib/apt/lists. */
   readonly lists: readonly string[]; /** Entries of other files that may concern it. Absent if there are none. */
-  readonly others?: readonly OtherEntry[];
+  readonly others?: readonly OtherEntry[]; /** Such entries that a role removes, but only after another resource has used apt. Absent if there are none. */
+  readonly removedLate?: readonly SourceEntry[]; /** Its sources file has something that andamio does not write. */
+  readonly isForeign?: true;
 };
 /** `isAlone`: its file has no other repository. */
 type OtherEntry = SourceEntry & {
@@ -1904,7 +1909,8 @@ declare function mount({
 }: MountOptions): Resource<MountState>;
 /**
  * Removes the mount, now and at boot, also one that was made by hand. Fails if it is in use. It is refused while a line
- * of fstab mounts it at boot, unless a role edits that file.
+ * of fstab mounts it at boot, unless a role edits that file; the line then gets a warning. A tmpfs or ramfs that was
+ * mounted by hand is reported as a loss of data.
  */
 declare function mountAbsent(where: string): Resource<MountState>;
 /** Treatment of clients that are not declared (any more). */
