@@ -6,7 +6,11 @@ import { write, writeFiles } from '../../engine/testing/files.ts'
 import { useEmptyFolder, writeFolder } from '../../engine/testing/scratch.ts'
 import { buildContext, bundledExecutables, type ImageBuild, imageContext } from './context.ts'
 
-vi.mock('node:fs', { spy: true })
+// `{ spy: true }` would also replace the methods of all streams, for the files that this process runs later.
+vi.mock('node:fs', async original => {
+  const fs = await original<typeof import('node:fs')>()
+  return { ...fs, lstatSync: vi.fn(fs.lstatSync) }
+})
 
 const folder = useEmptyFolder()
 const read = () => imageContext('demo', 'linux/amd64', folder)
