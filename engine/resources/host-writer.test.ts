@@ -140,9 +140,11 @@ describe.each([
   const upload = (allowed: WritePermission) => writer(allowed, undefined, 0, undefined, undefined, bundle).upload(large)
 
   it('is sent once, although its transfer outlasts the permit of its start', async () => {
+    // Without GNU's cp, as in the test `uutils`, the host refuses a tree, and then gets its two files singly.
+    const refusesTree = bundle.length > 0 && !(await root().sh('cp --version')).includes('GNU')
     const before = root().connection.roundTrips
     await upload(permission([{ token: 7, until: uptime() - 1 }, fresh(7)]))
-    expect(root().connection.roundTrips - before).toBe(1)
+    expect(root().connection.roundTrips - before).toBe(refusesTree ? 3 : 1)
     expect([await made(), await fence()]).toEqual([bundle.length > 0 ? 'large\nother' : 'large', '7'])
   })
 
