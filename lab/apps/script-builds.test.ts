@@ -37,6 +37,8 @@ test.each([
   ],
   ['cd java\n./mvnw -q package', 'java | ./mvnw -q package | java/pom.xml,java/src | java/target | 2'],
   ['gcc -static -o images/a c/main.c', '. | gcc -static -o images/a c/main.c | c | images/a | 1'],
+  ['cd /Users/ana/shop/java\nmvn package', 'java | mvn package | java/pom.xml,java/src | java/target | 2'],
+  ['cd ~/course/raft/cmd/server/\ngo build', 'raft/cmd/server | go build | raft | raft/cmd/server/server | 2'],
 ])('%j has a build', (script, build) => expect(find({ 'run.sh': script })).toEqual([build]))
 
 test.each([
@@ -46,6 +48,9 @@ test.each([
   'cd raft\ngo build ./...',
   'cd raft\n# go build -o s .\necho go build',
   'mvn package',
+  'cd /opt/java\nmvn package',
+  'cd /home/java\nmvn package',
+  'cd /home/ana/java/other\nmvn package',
 ])('%j has none that is certain', script => expect(find({ 'run.sh': script })).toEqual([]))
 
 test('a code block of a README starts in the project again', () => {

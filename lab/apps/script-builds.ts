@@ -106,7 +106,15 @@ function changeFolder(cwd: string | undefined, target = '~', file: string, root:
   const fromTop = /readme/i.test(basename(file))
     ? [resolve(root, target), resolve(root, target.replace(/^[^/]*/, '.'))]
     : []
-  return [...(cwd ? [resolve(cwd, target)] : []), ...fromTop].find(place => isInside(place, root) && isFolder(place))
+  return [...(cwd ? [resolve(cwd, target)] : []), ...fromTop, ...mapHomePath(target, root)].find(
+    place => isInside(place, root) && isFolder(place),
+  )
+}
+
+/** The folders that a path in the author's home may mean: for `~/shop/api`, `shop/api` and `api` of the project. */
+function mapHomePath(path: string, root: string): readonly string[] {
+  const names = /^(?:~|\/(?:home|Users)\/[^/]+)\/(.+?)\/?$/.exec(path)?.[1]?.split('/') ?? []
+  return names.map((_, index) => resolve(root, ...names.slice(index)))
 }
 
 /** A script may compile a program, and then put it beside its Dockerfile. */
