@@ -390,9 +390,9 @@ const exempt = new Set(['type', 'at', 'playbook', 'lab', 'play', 'host', 'hosts'
 
 /** Returns the event with all known secrets masked in all of its texts, at any depth. */
 export function redactEvent(event: Event): Event {
-  return Object.fromEntries(
-    Object.entries(event).map(([field, value]) => [field, exempt.has(field) ? value : redacted(value)]),
-  ) as unknown as Event
+  const copy: Record<string, unknown> = { ...event }
+  for (const field in copy) if (!exempt.has(field)) copy[field] = redacted(copy[field])
+  return copy as unknown as Event
 }
 
 function redacted(value: unknown): unknown {

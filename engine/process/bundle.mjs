@@ -10,7 +10,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { cachedDataVersionTag } from 'node:v8'
 import { Script } from 'node:vm'
-import { keepHeapSmall } from './heap.mjs'
+import { beforeSmallHeap } from './heap.mjs'
 
 /**
  * A program: its folder in the cache, its main files, relative to the project, and replacements for packages.
@@ -101,7 +101,8 @@ function runScript(bundle) {
   const script = new Script(readFileSync(filename).toString('latin1'), { filename, cachedData })
   if (cachedData === undefined || script.cachedDataRejected) {
     uncached.set(cacheFile, { bundle, script })
-    process.once('exit', saveCodeCaches)
+    // A small heap drops compiled code that has not run lately.
+    for (const event of ['exit', beforeSmallHeap]) process.once(event, saveCodeCaches)
   }
   const module = { exports: {} }
   script.runInThisContext()(module, createRequire(here), (/** @type {string} */ url) => import(url))
@@ -115,14 +116,7 @@ function runScript(bundle) {
  */
 const codeCacheOf = bundle => join(bundle, `${basename(process.argv[1] ?? '')}.${cachedDataVersionTag()}.cache`)
 
-/** From here on, memory matters more than speed. */
-export function finishStartup() {
-  // First, because a small heap drops compiled code that has not run lately.
-  saveCodeCaches()
-  keepHeapSmall()
-}
-
-/** Saves the code compiled so far for bundles that had no code cache. Runs at exit, if not before. */
+/** Saves the code compiled so far for bundles that had no code cache. */
 function saveCodeCaches() {
   for (const [file, { bundle, script }] of uncached) {
     // A flag has changed since the start.

@@ -4,7 +4,8 @@ import { readFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { installed, programIn } from '../../engine/inventory/called-as.mjs'
-import { bundleOf, finishStartup, load } from '../../engine/process/bundle.mjs'
+import { bundleOf, load } from '../../engine/process/bundle.mjs'
+import { keepHeapSmall } from '../../engine/process/heap.mjs'
 import { watchOutput } from '../../engine/process/output.mjs'
 import { commandsByName } from '../../lab/program/commands.mjs'
 
@@ -70,7 +71,7 @@ function watchEndOfStart(began) {
     const { user, system } = process.cpuUsage(began)
     if (user + system < startMicroseconds) return
     clearInterval(timer)
-    finishStartup()
+    keepHeapSmall()
   }, 200).unref()
 }
 

@@ -5,7 +5,8 @@ import type { EC2, EC2Client, EC2ClientConfig } from '@aws-sdk/client-ec2'
 import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
 import { createProxyAgent } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
-import { bundleOf, finishStartup, load } from '../../engine/process/bundle.mjs'
+import { bundleOf, load } from '../../engine/process/bundle.mjs'
+import { keepHeapSmall } from '../../engine/process/heap.mjs'
 
 /** The EC2 calls that a lab uses: an administrator must permit these. */
 export const calls = [
@@ -186,7 +187,7 @@ function loadSdk(): Promise<Sdk> {
   const alias = { '@aws-sdk/client-ec2': '@aws-sdk/client-ec2/dist-es/index.js' }
   loadedSdk ??= bundleOf({ name: 'aws-sdk', entries: [entry], alias }).then(bundle => {
     // Startup tuning does not help a run that waits for AWS, and the SDK would grow the heap permanently.
-    finishStartup()
+    keepHeapSmall()
     return load(bundle, entry)
   })
   return loadedSdk
