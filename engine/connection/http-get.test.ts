@@ -1,6 +1,6 @@
 import { promises as dns } from 'node:dns'
 import { createServer, type RequestListener } from 'node:http'
-import { afterAll, expect, test, vi } from 'vitest'
+import { afterAll, describe, expect, test, vi } from 'vitest'
 import { httpGet, httpStream } from './http-get.ts'
 import { serve } from './testing/http.ts'
 import { bindPort } from './testing/port.ts'
@@ -90,4 +90,39 @@ test('requests to one server share the lookup of its name', async () => {
   const all = await Promise.all([1, 2, 3].map(() => httpGet(`http://localhost:${port}/key`, never)))
   expect(all.map(({ status }) => status)).toEqual([200, 200, 200])
   expect(lookup).toHaveBeenCalledTimes(1)
+})
+
+describe.each(['ENOTFOUND', 'EAI_AGAIN'])('while names fail with %s', code => {
+  /** Each lookup takes five seconds of injected time. Returns the mock, to count the attempts. */
+  function loseNetwork(seconds: number) {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'performance'], shouldAdvanceTime: true })
+    const [real, end] = [dns.lookup, performance.now() + seconds * 1000]
+    return vi.spyOn(dns, 'lookup').mockImplementation((async (name: string, options: object) => {
+      if (performance.now() >= end) return real(name, options)
+      setImmediate(() => vi.isFakeTimers() && vi.advanceTimersByTime(5000))
+      throw Object.assign(new Error(code), { code })
+    }) as never)
+  }
+  const serveByName = async () =>
+    (await serve((_, response) => response.writeHead(200, { connection: 'close' }).end())).replace(
+      '127.0.0.1',
+      'localhost',
+    )
+
+  test('a server that has answered is awaited for a minute', async () => {
+    const url = await serveByName()
+    await httpGet(url, never)
+    loseNetwork(40)
+    expect(await httpGet(url, never)).toMatchObject({ status: 200 })
+    vi.restoreAllMocks()
+    loseNetwork(80)
+    await expect(httpGet(url, never)).rejects.toMatchObject({ code })
+  })
+
+  test('any other is not', async () => {
+    const url = await serveByName()
+    const lookup = loseNetwork(40)
+    await expect(httpGet(url, never)).rejects.toMatchObject({ code })
+    expect(lookup).toHaveBeenCalledTimes(code === 'ENOTFOUND' ? 1 : 5)
+  })
 })

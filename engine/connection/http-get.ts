@@ -16,6 +16,9 @@ const attemptSeconds = 600
 const retries = 4
 /** No retry starts after this time, so an unresponsive server gets two attempts. */
 const retrySeconds = 30
+/** How long a lost network is waited for, once the server has answered. Before that, the cause may be a wrong name. */
+const outageSeconds = 60
+const answeredOrigins = new Set<string>()
 
 export interface HttpOptions {
   readonly method?: 'GET' | 'HEAD'
@@ -58,13 +61,15 @@ export const httpStream = (url: string, signal: AbortSignal, options: HttpOption
 type Read<T> = (response: IncomingMessage, onProgress: () => void) => Promise<T>
 
 async function request<T>(url: string, signal: AbortSignal, options: HttpOptions, read: Read<T>): Promise<T> {
-  const deadline = performance.now() + retrySeconds * 1000
+  const began = performance.now()
+  const mayRetry = (attempts: number) => attempts <= retries && performance.now() - began < retrySeconds * 1000
+  const origin = URL.canParse(url) ? new URL(url).origin : url
   const attempt = async (number: number): Promise<T> => {
     const { stalled, onProgress, stop } = watchProgress()
     try {
       const response = await send(url, anyOf(signal, stalled), options, onProgress)
-      const isLast = number > retries || performance.now() >= deadline
-      if (!isRetryableStatus(response.statusCode) || isLast) return await read(response, onProgress)
+      answeredOrigins.add(origin)
+      if (!isRetryableStatus(response.statusCode) || !mayRetry(number)) return await read(response, onProgress)
       response.destroy()
       throw new TransientError(`HTTP status ${response.statusCode}`)
     } catch (error) {
@@ -73,12 +78,12 @@ async function request<T>(url: string, signal: AbortSignal, options: HttpOptions
       stop()
     }
   }
-  const shouldRetry = ({ error, attemptNumber }: { error: Error; attemptNumber: number }) =>
-    isTransient(error) &&
-    !(options.isOptional && isOffline(error) && attemptNumber > 1) &&
-    performance.now() < deadline &&
-    !signal.aborted
-  return pRetry(attempt, { retries, minTimeout: 200, signal, shouldRetry })
+  function shouldRetry({ error, attemptNumber }: { error: NodeJS.ErrnoException; attemptNumber: number }): boolean {
+    if (signal.aborted || (options.isOptional && isOffline(error) && attemptNumber > 1)) return false
+    const isOutage = !options.isOptional && answeredOrigins.has(origin) && (isOffline(error) || isUnresolved(error))
+    return isOutage ? performance.now() - began < outageSeconds * 1000 : isTransient(error) && mayRetry(attemptNumber)
+  }
+  return pRetry(attempt, { retries: Number.POSITIVE_INFINITY, minTimeout: 200, maxTimeout: 3000, signal, shouldRetry })
 }
 
 class TransientError extends Error {}
@@ -87,6 +92,9 @@ const isRetryableStatus = (status = 0): boolean => status === 408 || status >= 5
 
 const isOffline = ({ code }: NodeJS.ErrnoException): boolean =>
   ['EAI_AGAIN', 'ENETUNREACH', 'ENETDOWN', 'EADDRNOTAVAIL'].includes(code ?? '')
+
+/** Without a network, macOS reports every name as unknown. */
+const isUnresolved = ({ code }: NodeJS.ErrnoException): boolean => code === 'ENOTFOUND'
 
 /** Certificate, unknown-host and authentication errors are permanent, so they are not retried. */
 const isTransient = (error: unknown): boolean =>
