@@ -13,6 +13,7 @@ import { type Check, CheckFailed } from '../../../engine/play/steps/checks.ts'
 import * as confirm from '../../../engine/play/steps/confirm.ts'
 import { labOf, runningOnLocalhost, strictProvider } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
+import { typeAnswers } from '../../../engine/play/testing/terminal.ts'
 import type { Found } from '../../../engine/provider/provider.ts'
 import { present } from '../../../engine/resource/resource.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
@@ -126,6 +127,16 @@ test.each([false, true])('disturbing checks run last, and only with --disturb: %
   const first = disturb ? ['passed: cp: status is 0', 'passed: survived'] : Array(2).fill('not-graded: needs --disturb')
   expect(marks).toEqual([...first, 'passed: cp: status is 0'])
   expect([existsSync(file), look.mock.calls.length > 0, losses.mock.calls.length > 0]).toEqual(Array(3).fill(disturb))
+})
+
+test('a declined --disturb disturbs nothing', async () => {
+  const questions = typeAnswers('no')
+  vi.spyOn(podData, 'findPodData').mockResolvedValue([])
+  const look = vi.fn(async () => 'survived')
+  const graded = grade(['verify: hard'], { yes: false, disturb: true, disruptive: [{ id: 'hard', title: '', look }] })
+  await expect(graded).rejects.toMatchObject({ failure: { code: 'not-confirmed' } })
+  expect(questions).toHaveLength(1)
+  expect(look).not.toHaveBeenCalled()
 })
 
 test('a check of verify runs once, and earns nothing if it is skipped or missing', async () => {
