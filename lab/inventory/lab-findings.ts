@@ -31,8 +31,10 @@ const listValid = (findings: readonly Finding[]): readonly Finding[] => findings
 /** Downgrades an error to a warning if the cluster might resolve it but could not be queried. */
 function downgradeUnconfirmed(finding: Finding): Finding {
   if (!finding.isResolved || !isError(finding)) return finding
-  const next = `${finding.next}\nThis will fail unless the cluster has it already; the cluster could not be queried.`
-  return { ...finding, severity: 'warning', next }
+  const doubt = finding.missing
+    ? 'This will fail unless the cluster has it already; the cluster could not be queried.'
+    : 'The cluster could not be queried to confirm this.'
+  return { ...finding, severity: 'warning', next: `${finding.next}\n${doubt}` }
 }
 
 const toNotice = (place: string, message: string, next: string, isFatal = false): UnsentNotice => ({
