@@ -1,6 +1,6 @@
 /**
- * An ordinary user's default lab of release 0.7.0 is taken over, with its files, a checkpoint and a backup. The test needs
- * root and a clone with its history, and builds the release's mirror.
+ * An ordinary user's default lab of release 0.8.0 is taken over, with its files, an app, a loaded image, a checkpoint and
+ * a backup. The test needs root and a clone with its history, and builds the release's mirror.
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { expect } from 'vitest'
 import { sh } from '../../engine/shell/sh.ts'
 import { cacheFolder } from '../../engine/state/folders.ts'
+import { writeFiles } from '../../engine/testing/files.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
 import { hostImages } from '../../mirror/host-image.ts'
 import { FileUser } from '../support/day/student.ts'
@@ -16,10 +17,10 @@ import { say } from '../support/log.ts'
 import { runScript, useOrdinaryUser, wholeMirror } from '../support/ordinary-user.ts'
 import { installRelease } from '../support/release.ts'
 import { changedIds, listBuilds, runPlaybook } from '../support/run-playbook.ts'
-import { step } from '../support/step.ts'
+import { minutes, step } from '../support/step.ts'
 
 const user = useOrdinaryUser([...wholeMirror, crictlProgram], 'returning')
-const lab = useNewLab({ name: 'takeover', from: 'local', user })
+const lab = useNewLab({ name: 'takeover', from: 'local', user, inventory: { apps: { notes: './notes' } } })
 const release = join(lab.folder, 'release')
 const backup = join(lab.folder, 'backup.tar.age')
 const files = new FileUser(lab)
@@ -31,48 +32,87 @@ async function runRelease(playbook: string, ...args: readonly string[]): Promise
   say(`${playbook} of the release: ${Math.round(seconds)} s`)
 }
 
+const dockerfile = 'FROM node:24-trixie-slim\nCOPY page /page\nCMD ["sleep", "infinity"]\n'
+const projects = {
+  'notes/Dockerfile': dockerfile,
+  'notes/page': 'of the app',
+  'notes/app.yaml': `apiVersion: apps/v1
+kind: Deployment
+metadata: { name: notes, namespace: default }
+spec:
+  selector: { matchLabels: { app: notes } }
+  template:
+    metadata: { labels: { app: notes } }
+    spec: { terminationGracePeriodSeconds: 1, containers: [{ name: notes, image: notes }] }
+`,
+  'hola/Dockerfile': dockerfile,
+  'hola/page': 'of the loaded image',
+}
+
+const readAppImage = () => lab.kubectl("get deployment notes -o 'jsonpath={..image}'")
+let appImage: string
+
+async function expectKept(): Promise<void> {
+  expect(await files.findLost()).toEqual([])
+  expect([await readAppImage(), await lab.kubectl('exec deployment/notes -- cat /page')]).toEqual([
+    appImage,
+    'of the app',
+  ])
+  await lab.kubectl('run once --image=hola --restart=Never --image-pull-policy=Never -- cat /page')
+  await expect.poll(() => lab.kubectl('logs once'), { timeout: minutes(2), interval: 2000 }).toBe('of the loaded image')
+  await lab.kubectl('delete pod once')
+  expect(changedIds(await lab.succeed('up'))).toEqual([])
+}
+
 const listPods = () => lab.kubectl('get pods -A -o custom-columns=:metadata.name,:metadata.uid,:..restartCount')
-const deleteFiles = () => lab.on('nfs', 'rm /mnt/nfs-share/FileManagerDir/*')
+
+async function deleteFilesAndApp(): Promise<void> {
+  await lab.on('nfs', 'rm /mnt/nfs-share/FileManagerDir/*')
+  await lab.kubectl('delete deployment notes')
+}
 
 step(
   'build: the release builds the lab, and saves a backup and a checkpoint',
   async () => {
-    if (!existsSync(release)) await installRelease('d0c30f7c', release)
+    if (!existsSync(release)) await installRelease('54440af7', release)
     execFileSync(process.execPath, ['playbooks/lib/cli.mjs', 'mirror'], { cwd: release, stdio: 'inherit' })
+    writeFiles(lab.folder, projects)
     // The user has the other parts, which both releases share.
     const disks = join(cacheFolder(), 'mirror', hostImages.bookworm.lab.name)
     const give = sh`cp -an ${disks} ${user.home}/.cache/andamio/mirror; chown -R ${user.uid}:${user.uid} ${user.home}`
     await runScript([], give)
     await runRelease('up')
+    await runRelease('image', 'build', '-t', 'hola', join(lab.folder, 'hola'))
     await files.upload()
+    appImage = await readAppImage()
     await runRelease('backup', '--out', backup)
     await runRelease('checkpoint', 'save', 'before')
   },
   firstUp,
 )
 
-step('keep: up builds nothing, and keeps pods and files', async () => {
+step('keep: up builds nothing, and keeps the pods', async () => {
   const pods = await listPods()
   const up = await lab.succeed('up')
-  expect([listBuilds(up), await listPods(), await files.findLost()]).toEqual([[], pods, []])
-  expect(changedIds(await lab.succeed('up'))).toEqual([])
+  expect([listBuilds(up), await listPods()]).toEqual([[], pods])
+  await expectKept()
   expect.soft(await lab.on('cp', 'cat /var/lib/andamio/skipped-tools'), 'skipped tools').toBe('')
 })
 
-step('verify: the checks pass, and name the update that gives the pods a shell', async () => {
+step('verify: the checks pass', async () => {
   const checks = (await lab.succeed('verify')).events.filter(event => event.type === 'check.end')
-  expect(checks.find(({ id }) => id === 'S1-A9')?.saw).toMatch(/earlier image.* --update/)
   expect(checks.filter(({ saw }) => saw.includes('checked as root'))).toEqual([])
 })
 
-step("revert: the release's checkpoint has the files", async () => {
-  await deleteFiles()
+step("revert: the release's checkpoint has everything", async () => {
+  await deleteFilesAndApp()
+  await lab.succeed('image', 'remove', 'hola', '--yes')
   await lab.succeed('checkpoint', 'revert', 'before', '--yes')
-  expect(await files.findLost()).toEqual([])
+  await expectKept()
 })
 
-step("restore: the release's backup has the files", async () => {
-  await deleteFiles()
+step("restore: the release's backup has the files and the app, and the loaded image stays", async () => {
+  await deleteFilesAndApp()
   await lab.succeed('restore', backup, '--yes')
-  expect(await files.findLost()).toEqual([])
+  await expectKept()
 })
