@@ -134,7 +134,7 @@ test('the manual names the required vCPU quota, and the highest cost of CPU cred
   expect(types.filter(type => !/^t3\.(micro|small|medium|large)$/.test(type))).toEqual([])
   const processors = types.length * 2
   expect(guide).toContain(`have ${processors} vCPUs`)
-  expect(guide).toMatch(new RegExp(`${processors} of the default lab at most ${(processors * 0.05).toFixed(2)} USD`))
+  expect(guide).toContain(`${processors} vCPUs can add up to ${(processors * 0.05).toFixed(2)} USD`)
 })
 
 test('accepts regions of all AWS partitions, zones of all kinds, and all x86-64 types that the SDK knows', async () => {
