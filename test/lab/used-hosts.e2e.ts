@@ -40,9 +40,12 @@ const run = (playbook: string, ...args: string[]): Promise<PlaybookResult> =>
     campus.withoutDns,
   )
 
+/** apt only warns of docker.list beside our file, and so does `up`. */
 async function expectAptWorks(): Promise<void> {
-  for (const host of names)
-    expect(await on(host, 'apt-get update --error-on=any 2>&1; apt-get check 2>&1'), host).not.toMatch(/^[WE]: /m)
+  for (const host of names) {
+    const output = await on(host, 'apt-get update --error-on=any 2>&1; apt-get check 2>&1')
+    expect(output, host).not.toMatch(/^[WE]: (?!.*multiple times in \S+docker\.list)/m)
+  }
 }
 
 const kubernetesList = `deb [signed-by=/etc/apt/keyrings/kubernetes-apt-keyring.gpg] https://${aptPaths.kubernetes}/ /`
@@ -106,10 +109,10 @@ step('the plan and the run name the conflict, and apt works before and after the
 step(
   'the cluster works, and so does apt',
   async () => {
-    expect((await run('up', '--yes')).exit).toBe(0)
+    expect(await run('up', '--yes')).toMatchObject({ exit: 0, stderr: expect.stringContaining('docker.list:1') })
     expect((await run('status')).exit).toBe(0)
     expect(changedIds(await run('up'))).toEqual([])
-    for (const host of names) await on(host, 'apt-get update --error-on=any; apt-get check')
+    await expectAptWorks()
   },
   firstUp,
 )
