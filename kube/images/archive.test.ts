@@ -50,6 +50,13 @@ test.each([
   })
 })
 
+test('a gzipped disk image of 3 GiB is refused without reading it to its end', { timeout: 10_000 }, async () => {
+  // A gzip file may consist of several members (RFC 1952, section 2.2).
+  const member = gzipSync(Buffer.alloc(2 ** 24))
+  const content = Buffer.concat(Array.from({ length: 192 }, () => member))
+  await expect(scan(content)).rejects.toMatchObject({ failure: { code: 'image-archive' } })
+})
+
 test('an archive that is replaced during the run does not get the old tag', async () => {
   const image = await scan(whole)
   writeFileSync(image.archive, saveImages(['web:2']))
