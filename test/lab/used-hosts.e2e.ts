@@ -48,6 +48,9 @@ async function expectAptWorks(): Promise<void> {
   }
 }
 
+const listFailures = ({ events }: PlaybookResult) =>
+  events.flatMap(event => (event.type === 'resource.end' && event.failure ? { ...event, ...event.failure } : []))
+
 const kubernetesList = `deb [signed-by=/etc/apt/keyrings/kubernetes-apt-keyring.gpg] https://${aptPaths.kubernetes}/ /`
 /** Docker's page writes the first of these today, and wrote the second before. */
 const dockerFiles = {
@@ -95,8 +98,6 @@ cd ../sources.list.d; echo ${kubernetesList} >kubernetes.list`
 )
 
 step('the plan and the run name the conflict, and apt works before and after their advice', async () => {
-  const listFailures = ({ events }: PlaybookResult) =>
-    events.flatMap(event => (event.type === 'resource.end' && event.failure ? { ...event, ...event.failure } : []))
   const [predicted, refused] = [listFailures(await run('up', '--check')), listFailures(await run('up', '--yes'))]
   for (const failures of [predicted, refused])
     expect(failures.map(({ host, message }) => `${host} ${message}`).sort()).toEqual(
@@ -104,6 +105,13 @@ step('the plan and the run name the conflict, and apt works before and after the
     )
   await expectAptWorks()
   for (const { host, next } of refused) await on(host, /`sudo (.*?)`/.exec(next ?? '')?.[1] ?? assert.fail(next))
+})
+
+step("the plan names the worker's newer containerd, and the command that removes it", async () => {
+  const failures = listFailures(await run('up', '--check'))
+  expect(failures).toMatchObject([{ host: 'worker', code: 'package-newer' }])
+  const [command] = /apt-get remove \S+\w/.exec(failures[0]?.next ?? '') ?? assert.fail('no command')
+  await on('worker', `${command} --yes`)
 })
 
 step(
