@@ -3,6 +3,7 @@ import { dirname } from 'node:path/posix'
 import { PassThrough, Readable } from 'node:stream'
 import { tar } from '../archive/tar.ts'
 import { AndamioError } from '../errors.ts'
+import { countStreamed } from '../process/heap.mjs'
 import { quote } from '../shell/quote.ts'
 import { raw, sh } from '../shell/sh.ts'
 import {
@@ -165,7 +166,10 @@ export async function sendStream(
   const stdout = new PassThrough()
   const isReady = new Promise(resolve => stdout.on('data', resolve))
   async function* input(): AsyncGenerator<Uint8Array> {
-    yield* chunks
+    for (const chunk of chunks) {
+      yield chunk
+      countStreamed(chunk.length)
+    }
     if (renew) yield Buffer.from(`${await isReady.then(renew)}\n${guardEnd}`)
   }
   const stdin = Readable.from(input(), { objectMode: false })

@@ -1,6 +1,7 @@
 // @ts-check
 // Plain JavaScript, because the loader of the program uses it.
 import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 
 /** An event of the process, because the loader and each bundle have their own copy of this module. */
 export const beforeSmallHeap = 'andamio:before-small-heap'
@@ -15,4 +16,25 @@ export function keepHeapSmall() {
   const emitter = process
   emitter.emit(beforeSmallHeap)
   setFlagsFromString('--optimize-for-size')
+}
+
+const bytesPerCollection = 4 * 1024 * 1024
+let streamedBytes = 0
+/** @type {((options: { type: 'minor' }) => void) | undefined} */
+let collect
+
+/**
+ * Frees the buffers that a stream has sent. They take little of the heap, so V8 would let 64 MB of them pile up.
+ * @param {number} bytes
+ */
+export function countStreamed(bytes) {
+  streamedBytes += bytes
+  if (streamedBytes < bytesPerCollection) return
+  streamedBytes = 0
+  if (!collect) {
+    keepHeapSmall()
+    setFlagsFromString('--expose-gc')
+    collect = runInNewContext('gc')
+  }
+  collect?.({ type: 'minor' })
 }
