@@ -132,10 +132,10 @@ export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: rea
   return [describeApps(selected, images, warnings), first, ...steps.toSpliced(applying, 0, beforeApply)]
 }
 
-/** The shipped systems are skipped to save time: their tests lint them. */
 /** There, local hosts use the DNS of Windows, to which Docker Desktop adds its names. */
 const isWsl = (): boolean => /microsoft/i.test(release())
 
+/** The shipped systems are skipped to save time: their tests lint them. */
 function lintOwnObjects(catalog: Catalog, { lab, apps, known, app }: Files): readonly Finding[] {
   const names = app ? [app] : known.filter(system => !systems.includes(system)).map(({ name }) => name)
   const own = catalog.objects.filter(({ bundle }) => names.includes(bundle.system ?? ''))
