@@ -389,6 +389,12 @@ describe('the addresses of an earlier cluster', () => {
     expect(await plan()).not.toContain('replace: {')
   })
 
+  test("include a server's own public address, although its Service has a wrong selector", async () => {
+    const store = deployment('store', { labels: { app: 'second' }, container: { image: 'store' } })
+    const { entry } = await init({ ...files, 'k8s/store.yaml': textOf([store, exposed('store', 32001)]) })
+    expect(entry.replace).toMatchObject({ '$(curl -s https://api.ipify.org)': 'public' })
+  })
+
   test('are marked where nothing shows what they stood for', async () => {
     const container = { image: 'nginx', args: ['--peer', '192.168.1.9'] }
     const { text, warnings } = await init({ 'a.yaml': textOf([deployment('web', { container })]) }, 'ha')

@@ -73,6 +73,7 @@ export function findOldAddresses<P extends ParsedObject>(
 ): readonly OldAddress<P>[] {
   const { serviceSubnet = defaultServiceSubnet } = lab
   const services = objects.map(({ object }) => object).filter(object => kindOf(object) === 'Service')
+  const idle = services.filter(service => !objects.some(({ object }) => selectsPodsOf(service, object)))
   const known = [
     ...lab.hosts,
     ...services.flatMap(service => stringsAt(service, 'spec.clusterIP', 'spec.externalIPs', 'spec.loadBalancerIP')),
@@ -84,7 +85,7 @@ export function findOldAddresses<P extends ParsedObject>(
       [...source.value.matchAll(candidate)].flatMap(({ 0: text, index }) => {
         const rest = source.value.slice(index + text.length)
         const [, port = source.port] = /^[\s:"']+(?:--?\w*port[\s=]+)?(\d{2,5})(?![\w.])/.exec(rest) ?? []
-        const proposal = propose(text, { ...source, port }, parsed.object, services, lab)
+        const proposal = propose(text, { ...source, port }, parsed.object, { services, idle }, lab)
         const withPort = port && /^[\s:"']+\d/.test(rest) ? `${text} ${port}` : text
         return proposal ? { text, withPort, ...proposal, parsed, path, ...(place && { place }) } : []
       }),
@@ -169,7 +170,7 @@ function propose(
   text: string,
   { variable, port }: Pick<Text, 'variable' | 'port'>,
   user: AnyObject,
-  services: readonly AnyObject[],
+  { services, idle }: Readonly<Record<'services' | 'idle', readonly AnyObject[]>>,
   { controlPlane }: Lab,
 ): Pick<OldAddress, 'target' | 'isGuess' | 'what'> | undefined {
   const what = text.startsWith('$') ? 'lookup' : text.startsWith('<') ? 'placeholder' : 'address'
@@ -187,7 +188,8 @@ function propose(
   const serviceTarget = (service: AnyObject) => `service/${service.metadata.name}`
   if (isOwn && (isPublic || !called) && Number(port) >= firstNodePort)
     return { what, target: 'public', isGuess: !isPublic }
-  if (called && (!isPublic || byNodePort.includes(called)))
+  // A Service without pods may be the program's own, with a wrong selector.
+  if (called && (!isPublic || (byNodePort.includes(called) && !idle.includes(called))))
     return { what, target: serviceTarget(called), isGuess: second !== undefined }
   if (what === 'lookup') return { what, target: 'public', isGuess: false }
   if (byNodePort.length > 0) return { what, target: isPublic ? 'public' : `host/${controlPlane}`, isGuess: isPublic }

@@ -11,7 +11,7 @@ import { upgradeOf } from '../../../kube/upgrade/plan.ts'
 import * as backups from '../backup/backup.ts'
 import { prepareUpgrade } from './upgrade.ts'
 
-const scratch = { host: 'cp', what: 'the emptyDir of Pod default/db' } as const
+const scratch = { host: 'cp', what: 'the emptyDir of Pod default/db', consent: 'yes' } as const
 
 test.each([
   ['upgrade cp to Kubernetes 1.36.8', []],
