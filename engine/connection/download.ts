@@ -106,7 +106,11 @@ async function downloadRest(
   let output: FileHandle | undefined
   try {
     const range = existingBytes > 0 ? `bytes=${existingBytes}-` : undefined
-    response = await httpStream(url, AbortSignal.any([signal, stalled.signal]), { range, authorization })
+    response = await httpStream(url, AbortSignal.any([signal, stalled.signal]), {
+      range,
+      authorization,
+      hasOwnRetries: true,
+    })
     // 416: the file is already complete.
     if (existingBytes > 0 && response.statusCode === 416) return
     const start = findStart(download, response, existingBytes)

@@ -119,7 +119,25 @@ describe.each(['ENOTFOUND', 'EAI_AGAIN'])('while names fail with %s', code => {
     await expect(httpGet(url, never)).rejects.toMatchObject({ code })
   })
 
-  test('any other is not', async () => {
+  test('the wait leaves the retries for a server error after it', async () => {
+    const statuses = [200, 503, 200]
+    const server = await serve((_, response) =>
+      response.writeHead(statuses.shift() ?? 404, { connection: 'close' }).end(),
+    )
+    const url = server.replace('127.0.0.1', 'localhost')
+    await httpGet(url, never)
+    loseNetwork(40)
+    expect(await httpGet(url, never)).toMatchObject({ status: 200 })
+  })
+
+  test('a caller with its own retries learns the cause without the wait', async () => {
+    const url = await serveByName()
+    await httpGet(url, never)
+    loseNetwork(40)
+    await expect(httpStream(url, never, { hasOwnRetries: true })).rejects.toMatchObject({ code })
+  })
+
+  test('a server that has never answered is not awaited', async () => {
     const url = await serveByName()
     const lookup = loseNetwork(40)
     await expect(httpGet(url, never)).rejects.toMatchObject({ code })

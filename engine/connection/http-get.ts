@@ -33,6 +33,8 @@ export interface HttpOptions {
   readonly direct?: boolean
   /** For a caller that can do without the answer: a machine without a network gets only one retry. */
   readonly isOptional?: boolean | undefined
+  /** For a caller with its own retries and time limits: a lost network is not waited for. */
+  readonly hasOwnRetries?: boolean
 }
 
 export interface HttpResponse {
@@ -62,7 +64,10 @@ type Read<T> = (response: IncomingMessage, onProgress: () => void) => Promise<T>
 
 async function request<T>(url: string, signal: AbortSignal, options: HttpOptions, read: Read<T>): Promise<T> {
   const began = performance.now()
-  const mayRetry = (attempts: number) => attempts <= retries && performance.now() - began < retrySeconds * 1000
+  // Attempts without a network use up neither the retries nor their time.
+  let lastOutage = { at: began, attempts: 0 }
+  const mayRetry = (attempts: number) =>
+    attempts - lastOutage.attempts <= retries && performance.now() - lastOutage.at < retrySeconds * 1000
   const origin = URL.canParse(url) ? new URL(url).origin : url
   const attempt = async (number: number): Promise<T> => {
     const { stalled, onProgress, stop } = watchProgress()
@@ -80,8 +85,10 @@ async function request<T>(url: string, signal: AbortSignal, options: HttpOptions
   }
   function shouldRetry({ error, attemptNumber }: { error: NodeJS.ErrnoException; attemptNumber: number }): boolean {
     if (signal.aborted || (options.isOptional && isOffline(error) && attemptNumber > 1)) return false
-    const isOutage = !options.isOptional && answeredOrigins.has(origin) && (isOffline(error) || isUnresolved(error))
-    return isOutage ? performance.now() - began < outageSeconds * 1000 : isTransient(error) && mayRetry(attemptNumber)
+    const mayWait = !options.isOptional && !options.hasOwnRetries && answeredOrigins.has(origin)
+    if (!mayWait || !(isOffline(error) || isUnresolved(error))) return isTransient(error) && mayRetry(attemptNumber)
+    lastOutage = { at: performance.now(), attempts: attemptNumber }
+    return lastOutage.at - began < outageSeconds * 1000
   }
   return pRetry(attempt, { retries: Number.POSITIVE_INFINITY, minTimeout: 200, maxTimeout: 3000, signal, shouldRetry })
 }
