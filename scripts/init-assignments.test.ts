@@ -395,6 +395,16 @@ describe('the addresses of an earlier cluster', () => {
     expect(entry.replace).toMatchObject({ '$(curl -s https://api.ipify.org)': 'public' })
   })
 
+  test("include a broker's public address, although the broker's Service has a wrong selector", async () => {
+    const broker = deployment('broker', { labels: { app: 'second' }, container: { image: 'nginx' } })
+    const { entry } = await init({
+      ...files,
+      'k8s/broker.yaml': textOf([broker, exposed('broker', 32002)]),
+      'store/Dockerfile': 'FROM scratch\nCMD /store 54.0.2.10 32002 54.0.2.10 32001',
+    })
+    expect(entry.replace).toMatchObject({ '54.0.2.10 32002': 'service/broker', '54.0.2.10 32001': 'public' })
+  })
+
   test('are marked where nothing shows what they stood for', async () => {
     const container = { image: 'nginx', args: ['--peer', '192.168.1.9'] }
     const { text, warnings } = await init({ 'a.yaml': textOf([deployment('web', { container })]) }, 'ha')

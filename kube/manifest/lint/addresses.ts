@@ -188,8 +188,9 @@ function propose(
   const serviceTarget = (service: AnyObject) => `service/${service.metadata.name}`
   if (isOwn && (isPublic || !called) && Number(port) >= firstNodePort)
     return { what, target: 'public', isGuess: !isPublic }
-  // A Service without pods may be the program's own, with a wrong selector.
-  if (called && (!isPublic || (byNodePort.includes(called) && !idle.includes(called))))
+  // If no Service selects the program, one without pods may be its own, with a wrong selector.
+  const mayBeOwn = services.some(service => selectsPodsOf(service, user)) ? [] : idle
+  if (called && (!isPublic || (byNodePort.includes(called) && !mayBeOwn.includes(called))))
     return { what, target: serviceTarget(called), isGuess: second !== undefined }
   if (what === 'lookup') return { what, target: 'public', isGuess: false }
   if (byNodePort.length > 0) return { what, target: isPublic ? 'public' : `host/${controlPlane}`, isGuess: isPublic }
