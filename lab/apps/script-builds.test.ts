@@ -1,5 +1,6 @@
-import { relative } from 'node:path'
+import { basename, relative } from 'node:path'
 import { expect, test } from 'vitest'
+import { writeFiles } from '../../engine/testing/files.ts'
 import { findScriptBuilds } from './script-builds.ts'
 import { type Files, writeProject } from './testing/project.ts'
 
@@ -67,4 +68,10 @@ test("a script's build hides that of the README, and make starts each line in it
     'raft | go build -v -o s | raft | raft/s | 3',
     'raft | go build -o other | raft | raft/other | 3',
   ])
+})
+
+test("a cd to the project in its author's home is followed", () => {
+  const root = writeProject(project)
+  writeFiles(root, { 'run.sh': `cd ~/Prácticas/${basename(root)}\ncd java\nmvn package` })
+  expect(findScriptBuilds(root).map(({ cwd }) => relative(root, cwd))).toEqual(['java'])
 })

@@ -111,10 +111,11 @@ function changeFolder(cwd: string | undefined, target = '~', file: string, root:
   )
 }
 
-/** The folders that a path in the author's home may mean: for `~/shop/api`, `shop/api` and `api` of the project. */
+/** What a path in the author's home may mean: for `~/shop/api`, `shop/api`, `api`, or a project that is named `api`. */
 function mapHomePath(path: string, root: string): readonly string[] {
   const names = /^(?:~|\/(?:home|Users)\/[^/]+)\/(.+?)\/?$/.exec(path)?.[1]?.split('/') ?? []
-  return names.map((_, index) => resolve(root, ...names.slice(index)))
+  const folders = names.map((_, index) => resolve(root, ...names.slice(index)))
+  return names.at(-1) === basename(root) ? [...folders, root] : folders
 }
 
 /** A script may compile a program, and then put it beside its Dockerfile. */
