@@ -9,8 +9,12 @@ test('ssh2 starts without a limit', async () => {
   expect(await startupFailure).toBeUndefined()
 })
 
-/** Fails as WebAssembly does under `ulimit -v`, but only for ssh2: the module of tsx has no imports. */
-const script = `const { instantiate } = WebAssembly
+/**
+ * Fails as WebAssembly does under `ulimit -v`, but only for ssh2: the module of tsx has no imports. Node 26 has
+ * `createMac`, with which ssh2 needs no WebAssembly.
+ */
+const script = `process.getBuiltinModule('node:crypto').createMac = undefined
+const { instantiate } = WebAssembly
 WebAssembly.instantiate = (code, imports) =>
   imports ? Promise.reject(new RangeError('WebAssembly.instantiate(): Out of memory')) : instantiate(code)
 const { connectSsh } = await import(${JSON.stringify(new URL('./ssh.ts', import.meta.url).href)})
