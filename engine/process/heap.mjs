@@ -18,13 +18,14 @@ export function keepHeapSmall() {
   setFlagsFromString('--optimize-for-size')
 }
 
-const bytesPerCollection = 4 * 1024 * 1024
+const bytesPerCollection = 4_000_000
 let streamedBytes = 0
 /** @type {((options: { type: 'minor' }) => void) | undefined} */
 let collect
 
 /**
- * Frees the buffers that a stream has sent. They take little of the heap, so V8 would let 64 MB of them pile up.
+ * Frees the buffers that a stream has sent or received. They take little of the heap, so V8 would let 64 MB of
+ * them pile up.
  * @param {number} bytes
  */
 export function countStreamed(bytes) {
@@ -33,6 +34,7 @@ export function countStreamed(bytes) {
   streamedBytes = 0
   if (!collect) {
     keepHeapSmall()
+    // `gc` exists only in contexts created after the flag is set.
     setFlagsFromString('--expose-gc')
     collect = runInNewContext('gc')
   }

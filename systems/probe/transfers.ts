@@ -1,8 +1,7 @@
 import { createCipheriv, createHash, randomBytes } from 'node:crypto'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import type { Run } from '../../engine/play/run/run.ts'
 import { type Check, expect } from '../../engine/play/steps/checks.ts'
+import { countStreamed } from '../../engine/process/heap.mjs'
 import { sh } from '../../engine/shell/sh.ts'
 import { cluster } from '../../kube/api/cluster.ts'
 import { nodePortsOf } from '../../kube/api/errors.ts'
@@ -120,37 +119,13 @@ export async function expectChecksum(url: string, sha256: string, run: Run): Pro
     for await (const chunk of response) {
       hash.update(chunk)
       bytes += chunk.length
-      collectGarbageIfDue(chunk.length)
+      countStreamed(chunk.length)
     }
   } catch (error) {
     expect(false, `GET ${url}: interrupted after ${bytes} bytes: ${describeRequestError(error)}`)
   }
   const got = hash.digest('base64')
   expect(got === sha256, `GET ${url}: SHA-256 ${got}, sent ${sha256}`)
-}
-
-/** Bytes after which used buffers are collected: a compromise between memory and time. */
-const gcIntervalBytes = 4_000_000
-
-let collect: (() => void) | undefined
-let left = 0
-
-/**
- * Called with each chunk after use. On its own, the runtime keeps some 60 MB of chunks before it collects garbage,
- * because it does not count the buffers behind its objects; that is half of all memory that a run may take.
- */
-function collectGarbageIfDue(bytes: number): void {
-  left += bytes
-  if (left < gcIntervalBytes) return
-  left = 0
-  collect ??= exposeGc()
-  collect()
-}
-
-/** `gc` exists only in contexts created after the flag is set. */
-function exposeGc(): () => void {
-  setFlagsFromString('--expose-gc')
-  return runInNewContext('gc') as () => void
 }
 
 const chunkBytes = 65_536
@@ -173,7 +148,7 @@ export class TestBytes {
     const zeros = Buffer.alloc(chunkBytes)
     for (let left = this.length; left > 0; left -= chunkBytes) {
       yield stream.update(zeros.subarray(0, left))
-      collectGarbageIfDue(chunkBytes)
+      countStreamed(chunkBytes)
     }
   }
 
