@@ -103,11 +103,11 @@ describe.each(['ENOTFOUND', 'EAI_AGAIN'])('while names fail with %s', code => {
       throw Object.assign(new Error(code), { code })
     }) as never)
   }
-  const serveByName = async () =>
-    (await serve((_, response) => response.writeHead(200, { connection: 'close' }).end())).replace(
-      '127.0.0.1',
-      'localhost',
-    )
+  /** Answers with these statuses first, and then with 200. */
+  async function serveByName(...statuses: number[]) {
+    const url = await serve((_, response) => response.writeHead(statuses.shift() ?? 200, { connection: 'close' }).end())
+    return url.replace('127.0.0.1', 'localhost')
+  }
 
   test('a server that has answered is awaited for a minute', async () => {
     const url = await serveByName()
@@ -120,11 +120,7 @@ describe.each(['ENOTFOUND', 'EAI_AGAIN'])('while names fail with %s', code => {
   })
 
   test('the wait leaves the retries for a server error after it', async () => {
-    const statuses = [200, 503, 200]
-    const server = await serve((_, response) =>
-      response.writeHead(statuses.shift() ?? 404, { connection: 'close' }).end(),
-    )
-    const url = server.replace('127.0.0.1', 'localhost')
+    const url = await serveByName(200, 503)
     await httpGet(url, never)
     loseNetwork(40)
     expect(await httpGet(url, never)).toMatchObject({ status: 200 })
