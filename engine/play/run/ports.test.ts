@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto'
-import { once } from 'node:events'
-import { connect, createServer } from 'node:net'
+import dns from 'node:dns'
+import { EventEmitter, once } from 'node:events'
+import { connect, createServer, type LookupFunction } from 'node:net'
 import { type Duplex, PassThrough } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Connection } from '../../connection/connection.ts'
 import { sshEndpoint } from '../../connection/testing/endpoint.ts'
 import { listen } from '../../connection/testing/http.ts'
@@ -34,6 +35,47 @@ test('a port that opens only after the direct attempt has failed is direct all t
   const connection = { forward } as unknown as Connection
   const ports = new Ports({ found: new Map([['node', node]]), session: async () => ({ connection }) })
   expect(await ports.isDirect('node', port)).toBe(true)
+})
+
+describe('a forwarded port whose direct route is slower than its head start', () => {
+  /** The direct route opens only once SSH has been tried. */
+  async function useForward(tunnel: (port: number) => Promise<Duplex>) {
+    const accepted = vi.fn(socket => socket.on('error', () => {}).pipe(socket))
+    const port = await listen(createServer({ allowHalfOpen: true }, accepted))
+    const sshAttempt = new EventEmitter()
+    const triedSsh = once(sshAttempt, 'start')
+    const { lookup } = dns
+    const slowLookup: LookupFunction = (host, options, done) => {
+      if (host === 'far.test') triedSsh.then(() => lookup(loopback, options, done))
+      else lookup(host, options, done)
+    }
+    const delayed = vi.spyOn(dns, 'lookup').mockImplementation(slowLookup as typeof lookup)
+    onTestFinished(() => delayed.mockRestore())
+    const forward = () => {
+      sshAttempt.emit('start')
+      return tunnel(port)
+    }
+    const node = { is: 'running', address: loopback, endpoint: sshEndpoint({ address: 'far.test' }) } as const
+    const connection = { forward } as unknown as Connection
+    const ports = new Ports({ found: new Map([['node', node]]), session: async () => ({ connection }) })
+    onTestFinished(() => ports.close())
+    const answer = await exchange(connect(await ports.forward(0, 'node', port)), 'hello')
+    return { answer: String(answer), connections: accepted.mock.calls.length }
+  }
+
+  test('opens one connection for its first client', async () => {
+    async function tunnel(port: number) {
+      const socket = connect({ host: loopback, port })
+      await once(socket, 'connect')
+      return socket
+    }
+    expect(await useForward(tunnel)).toEqual({ answer: 'hello', connections: 1 })
+  })
+
+  test('works where sshd forbids forwarding', async () => {
+    const forbid = () => Promise.reject(new Error('administratively prohibited'))
+    expect(await useForward(forbid)).toEqual({ answer: 'hello', connections: 1 })
+  })
 })
 
 describe.runIf(needs('root', '/usr/sbin/sshd'))('a host of which only SSH is reachable', () => {

@@ -50,6 +50,8 @@ interface Route {
   readonly ssh: { readonly host: string; readonly address: string } | undefined
 }
 
+type ChooseRoute = (direct: SocketAddress, tunnel: () => Promise<Duplex>) => Promise<Duplex>
+
 type RunningHost = Extract<Found, { is: 'running' }> & { readonly name: string }
 
 /** Firewalls drop packets silently, so SSH is tried in parallel after this delay, as in Happy Eyeballs (RFC 8305). */
@@ -91,17 +93,8 @@ export class Ports {
   }
 
   /** Opens a connection. `remoteAddress` replaces the address that sshd connects to. */
-  async connect(target: string, port: number, remoteAddress?: string): Promise<Duplex> {
-    this.#requireRunning(target)
-    const { direct, ssh } = this.#route(target, port)
-    if (!ssh) return connectDirectly({ host: target, port })
-    const tunnel = () => this.tunnel(target, port, remoteAddress)
-    const key = `${ssh.address} ${port}`
-    if (!direct || this.#chosen.get(key) === 'ssh') return tunnel()
-    if (this.#chosen.get(key) === 'direct') return connectDirectly(direct)
-    const stream = await raceRoutes(direct, tunnel)
-    this.#chosen.set(key, stream instanceof Socket ? 'direct' : 'ssh')
-    return stream
+  connect(target: string, port: number, remoteAddress?: string): Promise<Duplex> {
+    return this.#connect(raceRoutes, target, port, remoteAddress)
   }
 
   /** Like `connect`, but always through SSH, which encrypts the way to the lab. */
@@ -148,7 +141,7 @@ export class Ports {
     const accept = (client: Socket): void => {
       this.#clients.add(client)
       client.on('error', () => client.destroy()).on('close', () => this.#clients.delete(client))
-      this.connect(target, port).then(
+      this.#connect(tryRoutesInTurn, target, port).then(
         remote => relay(client, remote),
         error => {
           client.destroy()
@@ -165,6 +158,19 @@ export class Ports {
   close(): void {
     for (const server of this.#servers) server.close()
     for (const client of this.#clients) client.destroy()
+  }
+
+  async #connect(chooseRoute: ChooseRoute, target: string, port: number, remoteAddress?: string): Promise<Duplex> {
+    this.#requireRunning(target)
+    const { direct, ssh } = this.#route(target, port)
+    if (!ssh) return connectDirectly({ host: target, port })
+    const tunnel = () => this.tunnel(target, port, remoteAddress)
+    const key = `${ssh.address} ${port}`
+    if (!direct || this.#chosen.get(key) === 'ssh') return tunnel()
+    if (this.#chosen.get(key) === 'direct') return connectDirectly(direct)
+    const stream = await chooseRoute(direct, tunnel)
+    this.#chosen.set(key, stream instanceof Socket ? 'direct' : 'ssh')
+    return stream
   }
 
   /** Without its host, a name or an address of the lab could lead to another machine of this network. */
@@ -217,11 +223,29 @@ async function connectDirectly(address: SocketAddress, signal?: AbortSignal): Pr
   }
 }
 
+const connectPromptly = (address: SocketAddress): Promise<Duplex | undefined> =>
+  connectDirectly(address, AbortSignal.timeout(directHeadStartMs)).catch(() => undefined)
+
 async function acceptsPromptly(address: SocketAddress): Promise<boolean> {
-  const stream = await connectDirectly(address, AbortSignal.timeout(directHeadStartMs)).catch(() => undefined)
+  const stream = await connectPromptly(address)
   stream?.destroy()
   return stream !== undefined
 }
+
+/** For a user's client. The loser of a race may be a connection without data, and that crashes some servers. */
+async function tryRoutesInTurn(address: SocketAddress, tunnel: () => Promise<Duplex>): Promise<Duplex> {
+  const direct = await connectPromptly(address)
+  if (direct) return direct
+  return tunnel().catch((ssh: Error) => {
+    if (isRefused(ssh)) throw ssh
+    // sshd may forbid forwarding, while the direct route is only slow.
+    return connectDirectly(address).catch(({ message }: Error) => {
+      throw new Error(`${message}; through SSH: ${ssh.message}`)
+    })
+  })
+}
+
+const isRefused = ({ message }: Error): boolean => /connection refused/i.test(message)
 
 /** The first connection that opens; the other attempt is cancelled. */
 async function raceRoutes(address: SocketAddress, tunnel: () => Promise<Duplex>): Promise<Duplex> {
@@ -231,7 +255,7 @@ async function raceRoutes(address: SocketAddress, tunnel: () => Promise<Duplex>)
   if (early) return early
   const tunnelled = tunnel()
   // If sshd itself finds the port closed, the direct attempt would only wait for its timeout.
-  tunnelled.catch((error: Error) => /connection refused/i.test(error.message) && cancel.abort())
+  tunnelled.catch((error: Error) => isRefused(error) && cancel.abort())
   const winner = await Promise.any([direct, tunnelled]).catch(({ errors: [directError, ssh] }: AggregateError) => {
     const cause =
       directError.name === 'AbortError' ? `no answer from ${address.host}:${address.port}` : directError.message
