@@ -133,7 +133,8 @@ function commandLines(end: RunEnd, tally: Tally, { style, columns }: Display): r
     ? (['Next:', 'next'] as const)
     : (['If the lab cannot be repaired, go back. That loses all newer data:', 'recovery'] as const)
   const commands = entriesOf(tally, kind).slice(0, MAX_NEXT_COMMANDS)
-  if (commands.length === 0 || entriesOf(tally, 'blocker').length > 0) return []
+  const needsFixFirst = entriesOf(tally, 'blocker').length > 0 || (tally.check && tally.notices.some(isFatal))
+  if (commands.length === 0 || needsFixFirst) return []
   const width = Math.max(...commands.map(({ purpose }) => purpose.length))
   const rows = commands.flatMap(({ key: command, purpose }) => {
     const fitting = [width, purpose.length].find(padded => padded + command.length + 5 <= columns())

@@ -105,6 +105,7 @@ describe('the verdict', () => {
     expect(output).toMatch(
       /PLAY RECAP.*WARNINGS.*default\/old.*WILL NOT WORK.*default\/db.*; 1 thing will not work\n$/s,
     )
+    expect(output).not.toContain('to apply this plan')
   })
 
   test('--strict stops before the first play', async () => {
@@ -132,6 +133,7 @@ describe('the verdict', () => {
     const { exit, output, advice } = await up({ ...flawed, 'a.yaml': shop() }, { args: ['--check', '--strict'] })
     expect([exit, advice.length]).toEqual([2, 1])
     expect(output).not.toMatch(/will not work/i)
+    expect(output).toContain('to apply this plan')
   })
 
   test('a mistake in one file hides no finding in the others', async () => {
