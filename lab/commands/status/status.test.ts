@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { mkdir } from 'node:fs/promises'
 import { createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
@@ -12,8 +12,9 @@ import { listen } from '../../../engine/connection/testing/http.ts'
 import { makeKey } from '../../../engine/connection/testing/keys.ts'
 import { findFreePort } from '../../../engine/connection/testing/port.ts'
 import { type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts'
+import { recordUnfinishedRun } from '../../../engine/play/ending/unfinished-run.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
-import { useSharedFolder } from '../../../engine/testing/scratch.ts'
+import { useSharedFolder, writeFolder } from '../../../engine/testing/scratch.ts'
 import { eventsOf } from '../../testing/events-of.ts'
 import { runInProcess } from '../../testing/in-process.ts'
 
@@ -91,6 +92,20 @@ it('reports the cluster as unknown if the control plane does not answer', async 
   expect(stdout).toMatch(/cp cannot be reached: nothing listens there/)
   expect(stdout).not.toContain('no node')
   expect(exit).toBe(69)
+})
+
+it('does not say that a lab without a cluster works while its last run is unfinished', async () => {
+  const inventory = inventoryOf({ worker1: sshd.port })
+  const library = fileURLToPath(new URL('../../program/library.ts', import.meta.url))
+  const role = `import { defineRole } from '${library}'\nexport default defineRole({ name: 'web', resources: () => [] })`
+  writeFileSync(join(home, 'web.mjs'), role)
+  writeFileSync(inventory, readFileSync(inventory, 'utf8').replace(/^groups:.*/ms, 'roles: [./web.mjs]\n'))
+  const state = writeFolder()
+  const run = () => runInProcess('status', ['--inventory', inventory], { ...env, XDG_STATE_HOME: state })
+  expect(await run()).toMatchObject({ exit: 0, stdout: expect.stringContaining('Done: the lab works') })
+  await mkdir(join(state, 'andamio/seen'), { recursive: true })
+  recordUnfinishedRun(join(state, 'andamio/seen'), { advice: 'up', command: 'up', isWhole: true })
+  expect(await run()).toMatchObject({ exit: 0, stdout: expect.stringContaining('but the last run has not finished') })
 })
 
 it('contacts all hosts in parallel', async () => {

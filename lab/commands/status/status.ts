@@ -43,12 +43,15 @@ async function showStatus(run: Run, playsOfUp: PlaysOfUp | undefined): Promise<v
   const outages = playsOfUp && findOutages(run, playsOfUp)
   if (!hasCluster(run.lab)) {
     await connectHosts(run)
-    const causes = [...((await outages?.onHosts) ?? []), ...findUnfinishedRun(run)]
+    const unfinished = findUnfinishedRun(run)
+    const causes = [...((await outages?.onHosts) ?? []), ...unfinished]
     for (const line of [...hostLines(run, undefined), ...causes.map(causeLine)]) print(line)
     stopIfFailed(run)
     const unavailable = unavailableHosts(run)
     const unready = causes.filter(isError).map(({ message }) => message)
     if (unavailable.length + unready.length > 0) throw notReady(run, { unavailable, unready }, causes)
+    // Without a cluster, no request has proved that the lab works.
+    if (unfinished.length > 0) return run.ending.conclude('the hosts answer, but the last run has not finished')
     return reportWorking(run, causes)
   }
   const [state] = await Promise.all([readState(run, outages), connectHosts(run)])
