@@ -1,8 +1,13 @@
-import { expect, test } from 'vitest'
+import { once } from 'node:events'
+import { readdirSync } from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
 import { labOf } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
+import { copyState } from './checkpoint-store/state-copy.ts'
 import { listBackedUp, listUndeclared, revertActionOf, stateEntries } from './entries.ts'
 import { listLossesOfDown } from './losses.ts'
 import { hasWarning, throwIfBlocked } from './unfinished.ts'
@@ -16,6 +21,17 @@ test("the providers' files and the remains of atomic writes are declared, and th
   const users = ['checkpoints/notes', 'hosts/cp/disk.img.bak', 'hosts/notes', 'notes.json', 'pki/ana.csr']
   const state = folderWith(...Object.values({ ...shared, ...ofHost }), ...own, ...users, 'tesis/a/b')
   expect(listUndeclared(state, ['shop'])).toEqual([...users, 'tesis'])
+})
+
+test("what a killed kernel of 0.5.0 has left is not the user's, and a checkpoint leaves it out", async () => {
+  const state = folderWith('hosts/cp/disk.img', 'hosts/cp/lab-cp/pid', 'hosts/cp/notes/a')
+  const socket = createServer().listen(join(state, 'hosts/cp/lab-cp/mconsole'))
+  onTestFinished(() => void socket.close())
+  await once(socket, 'listening')
+  const copy = writeFolder()
+  await copyState(state, copy, {})
+  expect(readdirSync(join(copy, 'hosts/cp'))).toEqual(['disk.img', 'notes'])
+  expect(listUndeclared(state, [])).toEqual(['hosts/cp/notes/a'])
 })
 
 test('a backup takes certificates, keys and tokens, and nothing of the hosts', () => {

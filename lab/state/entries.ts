@@ -69,6 +69,9 @@ const table = {
   'hosts/*/console.previous.log': { revert: 'drops' },
   'hosts/*/process.json': { revert: 'drops' },
   'hosts/*/seed.tar': { revert: 'drops' },
+  // A killed kernel of 0.5.0 has left these. `mconsole` is a socket, which cannot be copied.
+  'hosts/*/*/pid': { revert: 'drops' },
+  'hosts/*/*/mconsole': { revert: 'drops' },
   // Beside local hosts, these are of another lab, in a folder that old releases shared.
   'ec2.json': { revert: 'keeps' },
   vagrant: { revert: 'keeps' },
