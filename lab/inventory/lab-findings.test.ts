@@ -133,7 +133,6 @@ describe('the verdict', () => {
     const { exit, output, advice } = await up({ ...flawed, 'a.yaml': shop() }, { args: ['--check', '--strict'] })
     expect([exit, advice.length]).toEqual([2, 1])
     expect(output).not.toMatch(/will not work/i)
-    expect(output).toContain('to apply this plan')
   })
 
   test('a mistake in one file hides no finding in the others', async () => {

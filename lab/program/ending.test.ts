@@ -82,6 +82,17 @@ it('ends a blocked plan with what blocks it first, and does not suggest applying
   ])
 })
 
+it.each([
+  ['advice', true],
+  ['will-not-work', false],
+] as const)('with a finding of the class %s, a plan suggests applying it: %s', (finding, isSuggested) => {
+  const steps: Steps = run => {
+    run.emit({ type: 'notice', level: 'warning', finding, text: 'a.yaml: Secret default/db is missing' })
+    run.ending.suggest('andamio up', 'to apply this plan')
+  }
+  expect(report(steps, { exit: 3 }).includes('  to apply this plan:  andamio up')).toBe(isSuggested)
+})
+
 it('offers the way back after a failure, in place of the next commands', () => {
   const steps: Steps = run => {
     run.ending.suggest('andamio status', 'to look')
