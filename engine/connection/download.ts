@@ -60,7 +60,7 @@ export async function downloadFile(
   /** Returns false if it failed after new bytes had arrived, which resets the attempt counter. */
   const attempt = async (): Promise<boolean> => {
     try {
-      await downloadRest(download, signal, limits.silenceSeconds, report)
+      await downloadRest(download, signal, limits, report)
       return true
     } catch (error) {
       signal.throwIfAborted()
@@ -94,7 +94,7 @@ export async function downloadFile(
 async function downloadRest(
   download: Download,
   signal: AbortSignal,
-  silenceSeconds: number,
+  { attempts, silenceSeconds }: DownloadLimits,
   report: (fields: object) => void,
 ): Promise<void> {
   const { url, file, authorization, maxBytes = Number.POSITIVE_INFINITY } = download
@@ -109,7 +109,7 @@ async function downloadRest(
     response = await httpStream(url, AbortSignal.any([signal, stalled.signal]), {
       range,
       authorization,
-      hasOwnRetries: true,
+      hasOwnRetries: attempts > 1,
     })
     // 416: the file is already complete.
     if (existingBytes > 0 && response.statusCode === 416) return

@@ -1,6 +1,10 @@
 import { promises as dns } from 'node:dns'
+import { readFileSync } from 'node:fs'
 import { createServer, type RequestListener } from 'node:http'
+import { join } from 'node:path'
 import { afterAll, describe, expect, test, vi } from 'vitest'
+import { writeFolder } from '../testing/scratch.ts'
+import { downloadFile } from './download.ts'
 import { httpGet, httpStream } from './http-get.ts'
 import { serve } from './testing/http.ts'
 import { bindPort } from './testing/port.ts'
@@ -105,7 +109,9 @@ describe.each(['ENOTFOUND', 'EAI_AGAIN'])('while names fail with %s', code => {
   }
   /** Answers with these statuses first, and then with 200. */
   async function serveByName(...statuses: number[]) {
-    const url = await serve((_, response) => response.writeHead(statuses.shift() ?? 200, { connection: 'close' }).end())
+    const url = await serve((_, response) =>
+      response.writeHead(statuses.shift() ?? 200, { connection: 'close' }).end('a file'),
+    )
     return url.replace('127.0.0.1', 'localhost')
   }
 
@@ -131,6 +137,16 @@ describe.each(['ENOTFOUND', 'EAI_AGAIN'])('while names fail with %s', code => {
     await httpGet(url, never)
     loseNetwork(40)
     await expect(httpStream(url, never, { hasOwnRetries: true })).rejects.toMatchObject({ code })
+  })
+
+  test('a download with a single attempt waits too', async () => {
+    const url = await serveByName()
+    await httpGet(url, never)
+    loseNetwork(40)
+    const file = join(writeFolder(), 'download')
+    const download = { url, file, what: 'file', task: 'download', magic: '', code: 'manifest-folder' }
+    await downloadFile(download, { emit() {}, signal: never }, { attempts: 1, pauseSeconds: 0, silenceSeconds: 60 })
+    expect(readFileSync(file, 'utf8')).toBe('a file')
   })
 
   test('a server that has never answered is not awaited', async () => {
