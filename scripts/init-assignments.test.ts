@@ -395,6 +395,13 @@ describe('the addresses of an earlier cluster', () => {
     expect(entry.replace).toMatchObject({ '$(curl -s https://api.ipify.org)': 'public' })
   })
 
+  test("include a server's own public address, although only its headless Service selects it", async () => {
+    const store = deployment('store', { labels: { app: 'second' }, container: { image: 'store' } })
+    const peers = objectOf('v1', 'Service', 'peers', { spec: { clusterIP: 'None', selector: { app: 'second' } } })
+    const { entry } = await init({ ...files, 'k8s/store.yaml': textOf([store, peers, exposed('store', 32001)]) })
+    expect(entry.replace).toMatchObject({ '$(curl -s https://api.ipify.org)': 'public' })
+  })
+
   test("include a broker's public address, although the broker's Service has a wrong selector", async () => {
     const broker = deployment('broker', { labels: { app: 'second' }, container: { image: 'nginx' } })
     const { entry } = await init({

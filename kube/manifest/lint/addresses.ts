@@ -179,8 +179,9 @@ function propose(
   const withPort = (field: string) =>
     services.filter(service => valuesAt(service, `spec.ports.${field}`).includes(Number(port)))
   const [byPort, byNodePort] = [withPort('port'), withPort('nodePort')]
+  const exposesUser = (service: AnyObject) => selectsPodsOf(service, user) && isExposed(service)
   // A program that names its own port announces where its clients find it.
-  const isOwn = [...byPort, ...byNodePort].some(service => selectsPodsOf(service, user) && isExposed(service))
+  const isOwn = [...byPort, ...byNodePort].some(exposesUser)
   const others = services.filter(
     service => !selectsPodsOf(service, user) && fieldAt(service, ['spec', 'clusterIP']) !== 'None',
   )
@@ -188,8 +189,8 @@ function propose(
   const serviceTarget = (service: AnyObject) => `service/${service.metadata.name}`
   if (isOwn && (isPublic || !called) && Number(port) >= firstNodePort)
     return { what, target: 'public', isGuess: !isPublic }
-  // If no Service selects the program, one without pods may be its own, with a wrong selector.
-  const mayBeOwn = services.some(service => selectsPodsOf(service, user)) ? [] : idle
+  // If no Service exposes the program, one without pods may be its own, with a wrong selector.
+  const mayBeOwn = services.some(exposesUser) ? [] : idle
   if (called && (!isPublic || (byNodePort.includes(called) && !mayBeOwn.includes(called))))
     return { what, target: serviceTarget(called), isGuess: second !== undefined }
   if (what === 'lookup') return { what, target: 'public', isGuess: false }
