@@ -1,10 +1,12 @@
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
+import { recordUnfinishedRun } from '../../../engine/play/ending/unfinished-run.ts'
 import { partialRun } from '../../../engine/play/testing/partial-run.ts'
 import type { Found } from '../../../engine/provider/provider.ts'
 import type { Event, Unstamped } from '../../../engine/report/events.ts'
 import { Late } from '../../../engine/resource/late.ts'
 import { absent, present } from '../../../engine/resource/resource.ts'
+import { writeFolder } from '../../../engine/testing/scratch.ts'
 import type { Node, Pod } from '../../../kube/api/objects.ts'
 import { status } from './status.ts'
 
@@ -41,7 +43,7 @@ async function statusOf(
   nodes: readonly Node[],
   pods: readonly Pod[],
   hosts: Readonly<Record<string, Found['is']>> = { cp: 'running', worker1: 'running' },
-  { replicas = 2, rules = '' } = {},
+  { replicas = 2, rules = '', stateFolder = '/nonexistent' } = {},
 ) {
   const events: Unstamped<Event>[] = []
   const names = Object.keys(hosts)
@@ -52,7 +54,7 @@ async function statusOf(
       groups: new Map([['cluster', names]]),
     },
     found: new Map(Object.entries(hosts).map(([name, is]) => [name, { is, address: '192.0.2.1' }])),
-    stateFolder: '/nonexistent',
+    stateFolder,
     options: {},
     gate: { newestBackup: async () => undefined },
     failures: new Map(),
@@ -128,6 +130,14 @@ it('succeeds if all nodes and pods are ready, also with a completed pod', async 
     'PODS  2 of 2 are ready  1 restart so far',
     'the lab works',
   ])
+})
+
+it('ends with an unfinished run, after which the ready pods may be the old ones', async () => {
+  const stateFolder = writeFolder()
+  recordUnfinishedRun(stateFolder, { advice: 'up', command: 'up', isWhole: true })
+  const { ended, text } = await statusOf([node('cp'), node('worker1')], [well], undefined, { stateFolder })
+  expect(ended).toBeUndefined()
+  expect(text.at(-1)).toBe('the cluster works, but the last run has not finished')
 })
 
 it('reports missing DNS and a blocking firewall although all pods are ready', async () => {

@@ -63,6 +63,9 @@ async function showStatus(run: Run, playsOfUp: PlaysOfUp | undefined): Promise<v
   if ('exit' in state.seen && run.results.failures.size > 0) run.results.failures.set(cluster.name, state.seen.exit)
   stopIfFailed(run)
   requireReady(run, state)
+  // The pods that answer may be those from before that run.
+  if (findUnfinishedRun(run).length > 0)
+    return run.ending.conclude('the cluster works, but the last run has not finished')
   reportWorking(run, [...state.causes, ...warnings])
 }
 
