@@ -3,7 +3,7 @@ import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { isAbsolute, join } from 'node:path'
+import { basename, dirname, isAbsolute, join } from 'node:path'
 import { Command } from 'commander'
 import { labLayout } from '../engine/state/layout.ts'
 import { didYouMean } from '../engine/suggest.ts'
@@ -84,13 +84,20 @@ async function runInterruptibly(
   return status
 }
 
+/** An ordinary user's lab ends with that user's processes. */
+async function removeUser(folder: string): Promise<void> {
+  const { defineOrdinaryUser } = await import('./support/ordinary-user.ts')
+  await defineOrdinaryUser([], basename(folder), dirname(folder)).remove()
+}
+
 async function removeStarted(started: readonly Started[]): Promise<void> {
   const { convergePlan } = await import('./support/converge-plan.ts')
   const { scratchLab } = await import('./support/scratch-lab.ts')
   // The runs end first, because they could start more hosts. Some have ended by themselves.
   for (const one of started) if ('processGroup' in one) spawnSync('kill', ['-KILL', '--', `-${one.processGroup}`])
+  for (const one of started) if ('userFolder' in one) await removeUser(one.userFolder)
   for (const lab of started) {
-    if ('processGroup' in lab || !existsSync(labLayout(lab.stateFolder).network)) continue
+    if (!('stateFolder' in lab) || !existsSync(labLayout(lab.stateFolder).network)) continue
     console.error(`Removing the lab ${lab.name}, which the test has left`)
     if (lab.down) {
       const argv = ['playbooks/lib/cli.mjs', 'down', '--yes', '--inventory', lab.down.inventory]

@@ -16,6 +16,7 @@ import { mirrorSteps } from '../../mirror/steps.ts'
 import { runLocalScript } from '../../providers/local/command.ts'
 import { maxMapCount, raiseSysctl, releaseSysctl, requiredMapCount } from '../../providers/local/shared-sysctl.ts'
 import { type PlaybookResult, project, startCommand } from './run-playbook.ts'
+import { recordStarted } from './started.ts'
 
 export function useOrdinaryUser(compiled: readonly MirrorStep[], name?: string) {
   const user = defineOrdinaryUser(compiled, name)
@@ -75,7 +76,10 @@ exec setpriv --reuid ${uid} --regid ${uid} --clear-groups "$@"`
   const killAll = () =>
     runLocalScript("ending the user's processes", sh`kill -KILL ${listProcesses()} 2>/dev/null || :`)
 
+  let forget: (() => void) | undefined
+
   async function create(): Promise<void> {
+    forget = recordStarted(basename(folder), { userFolder: folder })
     await raiseSysctl(basename(folder), requiredMapCount([]), maxMapCount)
     if (existsSync(join(folder, 'subuid'))) return
     await buildMirror({ cacheFolder: cacheFolder(), emit() {}, signal: new AbortController().signal }, compiled)
@@ -96,7 +100,8 @@ mkdir -p ${checkout}; chmod 0755 .; chmod 0750 home; chown -R ${uid}:${uid} home
     if (process.env.KEEP_LAB) return
     await killAll()
     await releaseSysctl(basename(folder), maxMapCount)
-    rmSync(folder, { recursive: true })
+    rmSync(folder, { recursive: true, force: true, maxRetries: 3 })
+    forget?.()
   }
 
   return {

@@ -1,4 +1,4 @@
-/** Records the labs and runs of a test. An interrupted vitest skips `afterAll`, so `npm run e2e` ends them in its place. */
+/** Records the labs, runs and users of a test. An interrupted vitest skips `afterAll`, so `npm run e2e` ends them in its place. */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
@@ -9,7 +9,7 @@ interface StartedLab {
   readonly down?: { readonly inventory: string; readonly env: Readonly<Record<string, string>> }
 }
 
-export type Started = StartedLab | { readonly processGroup: number }
+export type Started = StartedLab | { readonly processGroup: number } | { readonly userFolder: string }
 
 /** Returns a function that deletes the record. Benchmarks have no folder for records. */
 export function recordStarted(id: string | number, started: Started): () => void {
