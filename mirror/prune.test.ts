@@ -27,12 +27,12 @@ async function put(path: string, bytes = 10_000): Promise<string> {
 const parts = () => findStaleParts(cache, [step])
 const left = async (name: string) => (await readdir(join(cache, 'mirror', name))).sort()
 
-/** A process that has the file in its command line, as a host's kernel does. */
+/** Starts a process that uses a file, as a host's kernel does. Its first output shows that it has opened the file. */
 async function usedBy(...command: readonly [string, ...string[]]): Promise<number | undefined> {
   const [program, ...args] = command
-  const child = spawn(program, args, { stdio: 'ignore' })
+  const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'ignore'] })
   running.push(child)
-  await once(child, 'spawn')
+  await once(child.stdout, 'data')
   return child.pid
 }
 
