@@ -19,7 +19,7 @@ import { findMissingImages } from './images.ts'
 import { findOutages, type PlaysOfUp } from './outages.ts'
 import { adviseRecovery } from './recovery.ts'
 import { type LabState, listAddonProblems, listHealthProblems, readState, unavailableHosts } from './state.ts'
-import { findUnfinishedRun } from './unfinished.ts'
+import { findUnfinishedRun, isUnfinishedRun } from './unfinished.ts'
 
 /**
  * Prints one line per host: its state at the provider, whether it answers, and its state in the cluster. Then the pods
@@ -43,16 +43,13 @@ async function showStatus(run: Run, playsOfUp: PlaysOfUp | undefined): Promise<v
   const outages = playsOfUp && findOutages(run, playsOfUp)
   if (!hasCluster(run.lab)) {
     await connectHosts(run)
-    const unfinished = findUnfinishedRun(run)
-    const causes = [...((await outages?.onHosts) ?? []), ...unfinished]
+    const causes = [...((await outages?.onHosts) ?? []), ...findUnfinishedRun(run)]
     for (const line of [...hostLines(run, undefined), ...causes.map(causeLine)]) print(line)
     stopIfFailed(run)
     const unavailable = unavailableHosts(run)
     const unready = causes.filter(isError).map(({ message }) => message)
     if (unavailable.length + unready.length > 0) throw notReady(run, { unavailable, unready }, causes)
-    // Without a cluster, no request has proved that the lab works.
-    if (unfinished.length > 0) return run.ending.conclude('the hosts answer, but the last run has not finished')
-    return reportWorking(run, causes)
+    return reportWorking(run, causes, 'the hosts answer')
   }
   const [state] = await Promise.all([readState(run, outages), connectHosts(run)])
   for (const line of stateLines(run, state)) print(line)
@@ -63,15 +60,14 @@ async function showStatus(run: Run, playsOfUp: PlaysOfUp | undefined): Promise<v
   if ('exit' in state.seen && run.results.failures.size > 0) run.results.failures.set(cluster.name, state.seen.exit)
   stopIfFailed(run)
   requireReady(run, state)
-  // The pods that answer may be those from before that run.
-  if (findUnfinishedRun(run).length > 0)
-    return run.ending.conclude('the cluster works, but the last run has not finished')
-  reportWorking(run, [...state.causes, ...warnings])
+  reportWorking(run, [...state.causes, ...warnings], 'the cluster works')
 }
 
-function reportWorking(run: Run, warnings: readonly Cause[]): void {
+/** After an unfinished run, the hosts and pods may still have the old configuration, so only `observed` is claimed. */
+function reportWorking(run: Run, warnings: readonly Cause[], observed: string): void {
   const caveat = warnings.length > 0 ? `, with ${counted(warnings.length, 'warning')} above` : ''
-  run.ending.conclude(`the lab works${caveat}`)
+  const isUnfinished = warnings.some(isUnfinishedRun)
+  run.ending.conclude(isUnfinished ? `${observed}, but the last run has not finished` : `the lab works${caveat}`)
 }
 
 const stateLines = (run: Run, { seen, findings, firewalls, causes }: LabState): readonly Line[] => [

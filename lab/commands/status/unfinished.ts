@@ -20,10 +20,14 @@ export function findUnfinishedRestore(run: Run): readonly Cause[] {
   return [{ part: 'the restore', message: 'A restore has not finished', next: readFileSync(marker, 'utf8').trim() }]
 }
 
+const lastRun = 'the last run'
+
+export const isUnfinishedRun = ({ part }: Cause): boolean => part === lastRun
+
 export function findUnfinishedRun(run: Run): readonly Cause[] {
   const next = run.heldBy || existsSync(restoreMarker(run)) ? undefined : readUnfinishedRun(run.stateFolder)?.advice
   const message = 'A run that changed the lab has failed or was interrupted, so the lab may differ from its inventory'
-  return next === undefined ? [] : [{ part: 'the last run', message, next, severity: 'warning' }]
+  return next === undefined ? [] : [{ part: lastRun, message, next, severity: 'warning' }]
 }
 
 export async function findDeletedClaims(
