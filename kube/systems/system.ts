@@ -194,6 +194,10 @@ export interface UsedSystem {
 export const systemsOf = (view: RoleView): readonly UsedSystem[] =>
   usedSystems(view.lab.fact(systemsFact).value ?? [], view)
 
+/** The images that a system builds, by their names in its manifests. */
+export const buildsOf = (view: RoleView, name: string): NonNullable<Use['builds']> =>
+  systemsOf(view).find(({ system }) => system.name === name)?.use.builds ?? {}
+
 /**
  * Throws `system-invalid` if a required system is unknown or disabled in vars, or the requirements form a cycle.
  */

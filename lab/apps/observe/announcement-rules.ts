@@ -6,7 +6,7 @@ import type { Declared } from '../../../kube/manifest/catalog.ts'
 import { findKey } from '../../../kube/manifest/replacements.ts'
 import { mappingAt, selects } from '../../../kube/manifest/selectors.ts'
 import { buildFor } from '../../../kube/systems/images.ts'
-import { systemsOf } from '../../../kube/systems/system.ts'
+import { buildsOf } from '../../../kube/systems/system.ts'
 import { describeNetwork, formatReplacement, listAddressUses } from '../check/old-addresses.ts'
 import { type Announcing, declaredBy, type Observation, servicesOf } from './observation.ts'
 import { type AppProblem, locate } from './problem.ts'
@@ -15,9 +15,8 @@ import { mustServe } from './service-rules.ts'
 export function readAnnouncing(run: Run, name: string): Announcing {
   const replace = Object.entries(mappingAt(run.lab.apps?.[name], 'replace'))
   const hosts = run.lab.hosts.map(host => host.name)
-  const { builds = {} } = systemsOf(run.view(sharedTarget)).find(({ system }) => system.name === name)?.use ?? {}
   return {
-    builds,
+    builds: buildsOf(run.view(sharedTarget), name),
     network: describeNetwork(run.lab),
     knownTexts: [
       ...replace.flatMap(([key, value]) => [key, String(value).replace(/^text\//, '')]),

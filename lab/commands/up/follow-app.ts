@@ -16,7 +16,7 @@ import type { ClusterReader, ListOptions } from '../../../kube/api/reader.ts'
 import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { ContainerWriter, idOf } from '../../../kube/nodes/container-files.ts'
 import { containersIn, keyFor } from '../../../kube/systems/images.ts'
-import { selectedAppFact, systemsOf } from '../../../kube/systems/system.ts'
+import { buildsOf, selectedAppFact } from '../../../kube/systems/system.ts'
 import { readVerdicts } from '../../apps/observe/await-verdicts.ts'
 import { toError } from '../../apps/observe/verdict.ts'
 import { objectsOf } from '../../inventory/lab-apps.ts'
@@ -131,7 +131,7 @@ async function followContainers(
   pods: WatchedPods,
   live: LiveUpdate,
 ): Promise<void> {
-  const { builds = {} } = systemsOf(run.view(sharedTarget)).find(({ system }) => system.name === app)?.use ?? {}
+  const builds = buildsOf(run.view(sharedTarget), app)
   const openWriter = async (node: string) => new ContainerWriter((await run.hosts.session(node)).connection)
   const awaitChange = subscribe(pods, 'change', run.signal)
   for (let last: string | undefined; ; await awaitChange()) {
