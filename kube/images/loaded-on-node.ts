@@ -44,23 +44,23 @@ type Copies = Readonly<Record<keyof LoadedRecord, readonly ImageVersion[]>>
 
 /** `onReplaced` gets each name that stood for another image on this node. */
 export const loadedOnNode = (record: LoadedRecord, onReplaced: (name: string) => void): Resource<NodeImages> =>
-  copiesOnNode('loaded-images', () => record, onReplaced)
+  copiesOnNode('loaded-images', listScript, () => record, onReplaced)
 
 /** A node pulls a built name when a pod needs it. So unless it needs a copy, it only has to forget any other image. */
 export function builtOnNode(names: readonly (ImageVersion & { readonly needsCopy: boolean })[]): Resource<NodeImages> {
   const images = names.filter(({ needsCopy }) => needsCopy)
-  const resource = copiesOnNode('built-names', found => ({
+  const script = images.length > 0 ? listScript : listIfMentionedScript(names.map(({ name }) => name))
+  return copiesOnNode('built-names', script, found => ({
     images,
     obsolete: names.flatMap(({ name, digest }) =>
       found[name] && found[name] !== digest ? { name, digest: found[name] } : [],
     ),
   }))
-  const script = listIfMentionedScript(names.map(({ name }) => name))
-  return images.length > 0 ? resource : { ...resource, probe: probeWith(script) }
 }
 
 function copiesOnNode(
   kind: string,
+  probeScript: string,
   copiesFor: (found: NodeImages) => Copies,
   onReplaced?: (name: string) => void,
 ): Resource<NodeImages> {
@@ -70,7 +70,7 @@ function copiesOnNode(
   return {
     kind,
     id: 'on the node',
-    probe: probeWith(listScript),
+    probe: probeWith(probeScript),
     diff(current) {
       const found = stateOf(current)
       const hasObsolete = listObsoleteReferences(found, copiesFor(found)).length > 0
