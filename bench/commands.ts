@@ -1,6 +1,6 @@
 /**
  * Times each command on a small and a tenfold input, beside kubectl or beside a bare copy of the same bytes. The lab has
- * one host. Needs root, a built mirror and an idle machine; about seven minutes.
+ * one host. Needs root, a built mirror and an idle machine; about a quarter of an hour.
  * npx tsx bench/commands.ts [PATTERN OF ROWS]
  */
 import assert from 'node:assert'
@@ -90,7 +90,9 @@ async function measureData(size: number): Promise<void> {
   await compare('`image build`; a copy with ssh', 'andamio image build -t data data', upload)
   await time('andamio image remove --yes data')
   const archive = `backup-${size}.tar.age`
-  const save = "on 'sudo tar -c /mnt/nfs-share /var/lib/etcd/member/snap' >by-hand.tar; sync by-hand.tar"
+  // tar fails on a file that etcd writes meanwhile.
+  const save = `on 'sudo cp /var/lib/etcd/member/snap/db /var/tmp; sudo tar -c /mnt/nfs-share /var/tmp/db' >by-hand.tar
+sync by-hand.tar`
   await compare('`backup`; tar through ssh', `andamio backup --yes --out ${archive}`, save)
   const unpack = "on 'sudo tar -xC /var/tmp; sync' <by-hand.tar"
   await compare('`restore`; tar through ssh, without a restart', `andamio restore --yes ${archive}`, unpack)
