@@ -72,7 +72,7 @@ await writeFile(join(folder, 'ca.crt'), `${cloud.upstream.ca}\n${checkip.ca}`)
 const laptop = await Laptop.create({
   folder: join(folder, 'laptop'),
   platform: 'darwin/arm64',
-  programs: ['cat', 'mkdir', 'readlink'],
+  programs: ['cat', 'env', 'mkdir', 'readlink'],
   within: cloud.internet.asOperator,
   env: { ...environmentAt(cloud.proxy.url), NODE_EXTRA_CA_CERTS: join(folder, 'ca.crt') },
   etc: {
@@ -123,7 +123,7 @@ step('A1 to A17 of the demonstration work as they are typed', async () => {
   // `kubectl cp` needs the real program, which the stand-in for upstream does not offer.
   const kubectl = join(folder, 'laptop/bin/kubectl')
   await copyFile(join(await folderOf(cacheFolder(), kubernetesPrograms), 'kubectl'), kubectl)
-  // On a Mac, forward runs in a second terminal.
+  // As in a second terminal, in place of the page's `forward --background`.
   const forward = laptop.start('forward', '--inventory', 'ec2')
   assert(await forward.until(event => event.type === 'notice' && event.data?.forwards !== undefined), 'forward listens')
   const terminal = await openTerminal([laptop.enter])
@@ -248,7 +248,8 @@ step('only programs that a Mac has were started', async () => {
   const started = await laptop.listStartedPrograms()
   say(`  started or looked for: ${started.join(', ')}`)
   assert(started.includes('ssh'), 'the log of programs works')
-  const others = started.filter(program => !['esbuild', 'kubectl', 'node', 'ssh'].includes(program))
+  // `env` starts /bin/ps, which identifies a process where there is no /proc.
+  const others = started.filter(program => !['env', 'esbuild', 'kubectl', 'node', 'ssh'].includes(program))
   figure('Linux-only programs', others.length, { atMost: 0 }, '')
 })
 

@@ -39,7 +39,7 @@ await writeFile(join(folder, 'ca.crt'), `${cloud.upstream.ca}\n${checkip.ca}`)
 const laptop = await Laptop.create({
   folder: join(folder, 'laptop'),
   platform: 'darwin/arm64',
-  programs: ['cat', 'mkdir', 'readlink'],
+  programs: ['cat', 'env', 'mkdir', 'readlink'],
   within: cloud.internet.asOperator,
   env: { ...environmentAt(cloud.proxy.url), NODE_EXTRA_CA_CERTS: join(folder, 'ca.crt') },
   etc: {
