@@ -4,6 +4,7 @@
  * Arguments: `--backups N`, `--faults N`, `--seed N`.
  */
 
+import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -235,11 +236,15 @@ step('status names an NFS server that hangs, and its advice repairs it', async (
   await expectWorkingLab()
 })
 
-step("with this machine's disk nearly full, status warns, and a backup makes no copy on it", async () => {
+step("with this machine's disk nearly full, status warns, and a backup fails without a copy on it", async () => {
+  const file = join(lab.folder, 'full.tar.age')
+  await rm(file, { force: true })
   await laptop.fillDisk(5e8)
-  const [status, { result }] = [await lab.run('status'), await backUp('full.tar.age').finally(laptop.freeDisk)]
+  const [status, backup] = [await lab.run('status'), await lab.run('backup', '--out', file).finally(laptop.freeDisk)]
   expect(causesIn(status)).toMatchObject([{ part: 'the disk of this machine', isWarning: true }])
-  expect(warningsIn(result).join()).toContain('This machine has no room for a copy of /mnt/nfs-share')
+  expect([backup.exit, backup.end?.failure?.code]).toEqual([70, 'backup-incomplete'])
+  expect(backup.end?.failure?.cause).toContain('a consistent copy of nfs:/mnt/nfs-share: this machine has no room')
+  expect(existsSync(file), 'the file is kept').toBe(true)
   await expectWorkingLab()
 })
 
