@@ -2,6 +2,7 @@ import { resolve } from 'node:path'
 import { Option } from 'commander'
 import { exitCode, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
+import { onInterrupt } from '../engine/process/signals.ts'
 import type { Emit, Progress } from '../engine/report/events.ts'
 import { counted, megabytes } from '../engine/report/text.ts'
 import { cacheFolder, stateFolder } from '../engine/state/folders.ts'
@@ -135,7 +136,8 @@ async function build(refresh: boolean): Promise<number> {
   const since = Date.now()
   const interrupted = new AbortController()
   const stop = () => interrupted.abort()
-  process.once('SIGINT', stop).once('SIGTERM', stop).once('SIGHUP', stop)
+  const stopListening = onInterrupt(() => (interrupted.signal.aborted ? process.exit(exitCode.interrupted) : stop()))
+  process.once('SIGHUP', stop)
   try {
     const emit = progressPrinter(line => console.log(line), process.stdout.isTTY ? 10 : 30)
     const options = {
@@ -159,7 +161,8 @@ async function build(refresh: boolean): Promise<number> {
     console.error('Interrupted. The same command resumes.')
     return exitCode.interrupted
   } finally {
-    process.off('SIGINT', stop).off('SIGTERM', stop).off('SIGHUP', stop)
+    stopListening()
+    process.off('SIGHUP', stop)
   }
 }
 

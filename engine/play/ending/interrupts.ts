@@ -1,3 +1,4 @@
+import { onInterrupt } from '../../process/signals.ts'
 import type { Emit } from '../../report/events.ts'
 
 /** Further reasons to end a run as an interrupt does. */
@@ -37,8 +38,7 @@ export function listenForInterrupts(
       ? exitNow()
       : interrupt('Interrupted: finishing what is under way. Interrupt again to exit at once.')
   const onStdoutClosed = (): void => interrupt('stdout was closed: finishing what is under way, as after an interrupt.')
-  process.on('SIGINT', onSignal)
-  process.on('SIGTERM', onSignal)
+  const stopListening = onInterrupt(onSignal)
   if (stdoutClosed?.aborted) onStdoutClosed()
   else stdoutClosed?.addEventListener('abort', onStdoutClosed)
   if (filesChanged?.aborted) interrupt(filesChanged.reason)
@@ -47,8 +47,7 @@ export function listenForInterrupts(
     signal: controller.signal,
     abort: () => controller.abort(),
     end() {
-      process.off('SIGINT', onSignal)
-      process.off('SIGTERM', onSignal)
+      stopListening()
       stdoutClosed?.removeEventListener('abort', onStdoutClosed)
     },
   }
