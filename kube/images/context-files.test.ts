@@ -38,6 +38,12 @@ test("andamio's archives, installation, inventory, state and backups are no part
   expect(files).toEqual(['Dockerfile', 'andamio-notes.md', 'app.py'])
 })
 
+test("an editor's files are left out, unless a source names them", () => {
+  const files = { '.app.py.swp': '', 'app.py~': '', 'www/.DS_Store': '', 'old~/page': '', '4913': '' }
+  expect(listWith(files)).toEqual(['4913', ...project, 'old~/page', 'www'])
+  expect(listContext(build, ['app.py~'])).toContain('app.py~')
+})
+
 test("a project's own packages stay, with the archive that `npm install` in the image would miss", () => {
   const own = { 'package.json': JSON.stringify({ dependencies: { andamio, koa: '3' } }), 'node_modules/koa/a.js': '' }
   expect(listWith({ ...installed, ...own })).toEqual([

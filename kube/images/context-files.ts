@@ -1,4 +1,4 @@
-import { existsSync, lstatSync, readdirSync } from 'node:fs'
+import { type Dirent, existsSync, lstatSync, readdirSync } from 'node:fs'
 import { join, normalize, resolve } from 'node:path'
 import dockerignore from '@balena/dockerignore'
 import picomatch from 'picomatch'
@@ -12,6 +12,10 @@ const maxGibibytes = 10
 /** Of a Dockerfile or an ignore file. */
 const maxFileBytes = 2 ** 20
 
+/** Swap files, backups and locks of Vim, Emacs, JetBrains, Kate, GNOME, browsers and Finder. They come and go by themselves. */
+export const editorFile =
+  /^\..*\.(sw[a-px]|kate-swp)$|~$|^\.#|^#.*#$|___jb_(tmp|old)___$|^\.goutputstream-|\.crswap$|^\.DS_Store$/
+
 export interface ContextFolder {
   readonly folder: string
   readonly dockerfile: string
@@ -22,14 +26,16 @@ export interface ContextFolder {
 /**
  * Lists the files, symbolic links and empty folders of a build context that are not ignored, sorted by bytes.
  * `sources`, the patterns of `COPY` instructions, narrow it further. Sockets and devices are left out, and so are
- * andamio's own files, unless a source names them.
+ * andamio's own files and those of editors, unless a source names them.
  */
 export function listContext(context: ContextFolder, sources: readonly string[] = ['.']): readonly string[] {
   const { folder, dockerfile, withOwnFiles } = context
   const { ignores, exceptions } = readIgnoreFile(folder, dockerfile)
   const roots = sources.map(fixedPrefix)
-  const isLeftOut = (path: string): boolean =>
-    !withOwnFiles && isOwnFile(resolve(folder, path)) && !roots.some(root => root.startsWith(`${path}/`))
+  const isLeftOut = (path: string, entry: Dirent): boolean =>
+    !withOwnFiles &&
+    (isOwnFile(resolve(folder, path)) || (!entry.isDirectory() && editorFile.test(entry.name))) &&
+    !roots.some(root => root.startsWith(`${path}/`))
   let count = 0
   let followsLink = false
   const walk = (parent: string): readonly string[] =>
@@ -37,7 +43,7 @@ export function listContext(context: ContextFolder, sources: readonly string[] =
       const path = join(parent, entry.name)
       if (path === 'Dockerfile' && !entry.isDirectory()) return [path]
       if (path === '.dockerignore' && !sources.includes(path)) return []
-      if (!roots.some(root => overlaps(path, root)) || isLeftOut(path)) return []
+      if (!roots.some(root => overlaps(path, root)) || isLeftOut(path, entry)) return []
       if (++count > maxEntries) throw tooLarge(folder, `${maxEntries} files and folders`)
       const ignored = ignores(path)
       if (entry.isDirectory()) {

@@ -4,12 +4,12 @@ import { EventEmitter, once } from 'node:events'
 import { type FSWatcher, lstatSync, watch } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
+import { editorFile } from '../../kube/images/context-files.ts'
 import { isWithin } from '../../kube/images/dockerfile.ts'
 import type { Edit } from '../commands/up/live-update.ts'
 
-/** Swap files, backups and locks of Vim, Emacs, JetBrains, Kate, GNOME, browsers and Finder. */
-const editorFile =
-  /^\..*\.(sw[a-px]|kate-swp)$|~$|^4913$|^\.#|^#.*#$|___jb_(tmp|old)___$|^\.goutputstream-|\.crswap$|^\.DS_Store$/
+/** Vim writes a file `4913` to see whether it may. */
+const isOfEditor = (path: string): boolean => editorFile.test(basename(path)) || basename(path) === '4913'
 
 /** An edit is complete when no file has changed for this long. */
 const quietMs = {
@@ -191,7 +191,7 @@ export class FileWatch {
   }
 
   #onEvent(path: string): void {
-    if (editorFile.test(basename(path))) return
+    if (isOfEditor(path)) return
     // A watcher stays with a folder that is moved or replaced.
     if (this.#watchers.has(path)) this.#unwatch(path)
     this.#hasMissedEvent = false
@@ -227,7 +227,7 @@ function readState(path: string): FileState | undefined {
 /** A listed file that is missing has a state too, so that its folder is watched. */
 function readStates(listFiles: () => readonly string[]): Map<string, FileState> {
   try {
-    const paths = listFiles().filter(path => !editorFile.test(basename(path)))
+    const paths = listFiles().filter(path => !isOfEditor(path))
     return new Map(paths.map(path => [resolve(path), readState(path) ?? unknownState]))
   } catch {
     // A folder vanished while it was listed. That counts as a change, and the run reports what is wrong.
