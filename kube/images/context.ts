@@ -140,13 +140,15 @@ export function readBuild({ name, dockerfile, args, target }: ImageBuild, platfo
   }
 }
 
+/** The files of a context that the build's tag depends on, relative to its folder. */
+export const listSources = (build: ImageBuild): readonly string[] =>
+  listContext(build, readBuild(build, 'linux/amd64').sources).filter(file => affectsTag(`${file}/`))
+
 /** Absolute paths of the files that a build's tag depends on; only the Dockerfile if the build cannot be read. */
 export function listInputs(build: AppImage): readonly string[] {
   if ('archive' in build) return [build.archive]
   try {
-    const files = listContext(build, readBuild(build, 'linux/amd64').sources)
-    const inputs = files.filter(file => affectsTag(`${file}/`))
-    return [build.dockerfile, ...inputs.map(file => join(build.folder, file))]
+    return [build.dockerfile, ...listSources(build).map(file => join(build.folder, file))]
   } catch {
     return [build.dockerfile]
   }

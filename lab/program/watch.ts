@@ -1,6 +1,7 @@
 import type { Connection } from '../../engine/connection/connection.ts'
 import { isUnreachable } from '../../engine/connection/failures.ts'
 import { type ExitCode, exitCode } from '../../engine/errors.ts'
+import { onInterrupt } from '../../engine/process/signals.ts'
 import { duration } from '../../engine/report/text.ts'
 import type { SyncPlan } from '../apps/deploy/sync-plan.ts'
 import type { SyncRound } from '../apps/deploy/synced-files.ts'
@@ -88,7 +89,7 @@ export async function repeatOnChanges(
 ): Promise<ExitCode> {
   const interrupt = new AbortController()
   const stop = () => interrupt.abort()
-  process.once('SIGINT', stop).once('SIGTERM', stop)
+  const stopListening = onInterrupt(stop)
   // The reporters of each round listen for errors of these streams.
   for (const stream of [process.stdout, process.stderr]) stream.setMaxListeners(0)
   const loop = new EditLoop(run, print, follow, interrupt.signal)
@@ -96,7 +97,7 @@ export async function repeatOnChanges(
     return await loop.repeat()
   } finally {
     stop()
-    process.off('SIGINT', stop).off('SIGTERM', stop)
+    stopListening()
     await loop.close()
   }
 }
@@ -232,6 +233,7 @@ class EditLoop {
       })
     if (live && edit && !live.accept(edit)) return edit
     for (const text of plan?.warnings ?? []) this.#printOnce(text)
+    if (!plan && this.#hasSynced) this.#print(pausedSync)
     const following = this.#followApp(live, over.signal)
     if (!edit) this.#print('\nWatching for changes. Press Ctrl+C to stop.')
     while (!signal.aborted) {
@@ -259,6 +261,7 @@ class EditLoop {
       onRolledOut: () => undefined,
     }
     await this.#follow?.(round, { live, logsSince: this.#followedUntil })
+    if (live && this.#follow && !signal.aborted && !this.#interrupt.aborted) this.#print(lostApp)
     this.#followedUntil = performance.now()
     live?.close()
   }
@@ -269,6 +272,9 @@ class EditLoop {
   }
 }
 
+const lostApp = 'The app can no longer be followed, so no logs and no verdict appear until the next edit.'
+const pausedSync =
+  'Nothing is synced until the app deploys again. A container that restarts has the files of its image.'
 const unfinishedSync = 'The containers have synced files that their images lack. The next up builds them in.'
 
 const describeChange = (edit: Edit): string =>

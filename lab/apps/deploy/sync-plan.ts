@@ -3,8 +3,8 @@ import { lstatSync, readFileSync, type Stats } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import picomatch from 'picomatch'
 import { expandHome } from '../../../engine/state/home.ts'
-import { type ImageContext, listInputs } from '../../../kube/images/context.ts'
-import { listIgnoreFiles } from '../../../kube/images/context-files.ts'
+import { type ImageContext, listSources } from '../../../kube/images/context.ts'
+import { listIgnoreFiles, withParents } from '../../../kube/images/context-files.ts'
 import { type CopyTarget, CopyTargets } from '../../../kube/images/copy-targets.ts'
 import { isWithin, withoutPattern } from '../../../kube/images/dockerfile.ts'
 import { modeInImage } from '../../../kube/images/modes.ts'
@@ -64,7 +64,8 @@ export class SyncPlan {
   /** Takes the absolute paths of an edit. After a refusal, the plan is of no further use. */
   add(paths: readonly string[]): { readonly images: readonly string[] } | { readonly obstacle?: SyncObstacle } {
     // An empty folder counts as a file until it gets one.
-    const files = paths.filter(path => this.#isNamed(path) || !isParentOfAny(path, paths))
+    const parents = new Set(withParents(paths.map(dirname)))
+    const files = paths.filter(path => this.#isNamed(path) || !parents.has(path))
     if (!files.every(path => this.#isNamed(path) || readStats(path)?.isDirectory())) return {}
     const defining = new Set([resolve(this.#sources.inventory), ...this.#sources.app.listDefiningFiles()])
     const used = files.find(path => defining.has(path))
@@ -79,9 +80,6 @@ export class SyncPlan {
     return { images: [...this.images].flatMap(([key, image]) => (image.version === version ? key : [])) }
   }
 }
-
-const isParentOfAny = (folder: string, paths: readonly string[]): boolean =>
-  paths.some(path => path !== folder && isWithin(path, folder))
 
 /** A path covers all that is below it. Only what is written counts as a pattern, not the inventory's own folder. */
 function toMatcher(written: string, inventory: string): (path: string) => boolean {
@@ -127,12 +125,12 @@ export class SyncedImage {
     if (edited[0] && readIgnoreTimes(this.#image) !== this.#ignoreTimes)
       return toObstacle(showPath(join(folder, edited[0])), 'the .dockerignore has changed')
     const before = this.#files
-    if (!edited.every(file => before.has(file) && readStats(join(folder, file))?.isFile()))
-      this.#files = new Set(
-        listInputs(this.#image)
-          .slice(1)
-          .map(path => relative(folder, path)),
-      )
+    try {
+      if (!edited.every(file => before.has(file) && readStats(join(folder, file))?.isFile()))
+        this.#files = new Set(listSources(this.#image))
+    } catch (error) {
+      return toObstacle(showPath(folder), (error as Error).message)
+    }
     const files = edited.filter(file => before.has(file) || this.#files.has(file))
     const [secret] = findSecretFiles(folder, files, this.#secretRules)
     if (secret) return toObstacle(showPath(secret), 'secret files are never synced')
@@ -155,6 +153,7 @@ export class SyncedImage {
   #record(file: string, target: CopyTarget, version: number): string | undefined {
     const { folder } = this.#image
     const found = readStats(join(folder, file))
+    if (!found && this.#files.has(file)) return 'it cannot be read'
     const stats = this.#files.has(file) || found?.isDirectory() ? found : undefined
     if (stats?.isSymbolicLink()) return 'it is a link'
     if (stats && stats.size > maxBytes) return `it is larger than ${maxBytes / 2 ** 20} MiB`

@@ -21,6 +21,7 @@ import { readVerdicts } from '../../apps/observe/await-verdicts.ts'
 import { toError } from '../../apps/observe/verdict.ts'
 import { objectsOf } from '../../inventory/lab-apps.ts'
 import { findPods, printLogs } from '../logs/logs.ts'
+import { followVerdict } from './follow-verdict.ts'
 import type { LiveUpdate, RunningContainer } from './live-update.ts'
 
 export interface Following {
@@ -154,20 +155,21 @@ const summarize = ({ status }: Pod) => [
 
 /** The containers of a workload's pods that run one of the app's own images. */
 function listRunning(owner: AnyObject, pods: readonly Pod[], builds: readonly string[]): readonly RunningContainer[] {
-  const images = new Map(containersIn(owner).map(({ name, image }) => [name, keyFor(image, builds)]))
+  const declared = new Map(containersIn(owner).map(({ name, image }) => [name, image]))
   return pods.flatMap(({ metadata, spec, status }) =>
     [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])].flatMap(container => {
-      const [image, id] = [images.get(container.name), idOf(container)]
-      return image && id && container.state?.running ? { id, image, pod: metadata.name, node: spec.nodeName ?? '' } : []
+      const written = declared.get(container.name) ?? ''
+      const [image, id] = [keyFor(written, builds), idOf(container)]
+      if (!image || !id || !container.state?.running) return []
+      const used = [...(spec.initContainers ?? []), ...spec.containers].find(
+        ({ name }) => name === container.name,
+      )?.image
+      return { id, image, pod: metadata.name, node: spec.nodeName ?? '', pinned: used === written ? undefined : used }
     }),
   )
 }
 
-/** A program gets this long to notice its files before it is asked, and this long to reload them. */
-const reloadMs = { first: 1000, last: 10_000 }
-
-/** Prints the verdict after each edit, and whenever it changes. */
-async function printVerdicts(
+function printVerdicts(
   run: Run,
   app: string,
   pods: WatchedPods,
@@ -175,37 +177,13 @@ async function printVerdicts(
   print: (text: string) => void,
   { status, env }: Terminal,
 ): Promise<void> {
-  const { signal } = run
-  const works = `The app ${app} works.`
-  const causes = new EventEmitter()
-  const awaitCause = subscribe(causes, 'cause', signal)
-  let printed: string | undefined
-  let since = 0
-  const noteCause = () => {
-    since = performance.now()
-    causes.emit('cause')
-  }
-  pods.on('health', noteCause)
-  live.on('synced', () => {
-    printed = undefined
-    noteCause()
+  return followVerdict({
+    pods,
+    live,
+    signal: run.signal,
+    readFailure: () => readFailure(run, app),
+    print: failure => print(failure ? failureText(failure, status, env).trimEnd() : `The app ${app} works.`),
   })
-  await awaitCause()
-  for (;;) {
-    while (performance.now() < since + reloadMs.first)
-      await pause(since + reloadMs.first - performance.now(), undefined, { signal })
-    const asked = since
-    const failure = await readFailure(run, app)
-    // The answer may be about the files before an edit.
-    if (since !== asked) continue
-    const summary = failure?.message ?? works
-    if (summary !== printed && (!failure || performance.now() > since + reloadMs.last)) {
-      print(failure ? failureText(failure, status, env).trimEnd() : works)
-      printed = summary
-    }
-    if (failure) await pause(printed === summary ? 5 * retryMs : retryMs, undefined, { signal })
-    else while (since === asked) await awaitCause()
-  }
 }
 
 async function readFailure(run: Run, app: string): Promise<Failure | undefined> {

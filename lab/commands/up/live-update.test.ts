@@ -129,7 +129,7 @@ test('a link, a volume, and an image without a running container each need a bui
   expect([linked, mounted, crashed].flatMap(({ said }) => said)).toEqual([
     'Rebuilding instead of syncing www/link: it is a link.',
     'Rebuilding instead of syncing to a: the volume at /app/www hides it.',
-    'Rebuilding instead of syncing www/index.html: no container of web is running.',
+    'Rebuilding instead of syncing www/index.html: no container runs this build of web.',
   ])
 })
 
@@ -137,4 +137,33 @@ test('sync takes patterns, and names those that match nothing', () => {
   const { plan, save } = open(['./**/*.{html,css}', 'static'])
   expect(plan.warnings).toEqual([expect.stringContaining('that static under sync')])
   expect([save({ 'www/a.css': '' }), save({ 'www/a.js': '' })]).toEqual([true, false])
+})
+
+test('a container of another build gets no files', () => {
+  const { live, said, save } = open()
+  const other = { id: 'a', pod: 'a', node: 'worker1', image: 'web', pinned: 'registry.lab.internal/web:0123' }
+  live.follow([other], () => Promise.reject(new Error('unexpected')))
+  expect(save({ 'www/index.html': 'two' })).toBe(false)
+  expect(said).toEqual([expect.stringContaining('no container runs this build of web')])
+})
+
+test('a context that cannot be listed does not count as deleted', () => {
+  const { at, said, save } = open()
+  rmSync(at('Dockerfile'))
+  expect(save({ 'www/index.html': 'two', 'www/new.html': '' })).toBe(false)
+  expect(said).toEqual([expect.stringContaining('There is no Dockerfile')])
+})
+
+test('a checkout of 1,000 files is one update', async () => {
+  const { live, said, start, save } = open()
+  const { www } = await start('a', 'worker1')
+  save(Object.fromEntries(Array.from({ length: 1000 }, (_, index) => [`www/pages/${index % 10}/${index}`, 'new'])))
+  await once(live, 'synced')
+  expect(said).toEqual(['Synced 1,000 files to 1 container.'])
+  expect(readdirSync(join(www, 'pages'), { recursive: true })).toHaveLength(1010)
+})
+
+test('an installation of 50,000 files is left to a build', () => {
+  const { at, plan } = open()
+  expect(plan.add(Array.from({ length: 50_000 }, (_, index) => at(`node_modules/${index}/index.js`)))).toEqual({})
 })

@@ -23,6 +23,8 @@ export interface RunningContainer {
   readonly node: string
   /** Its image's key among the app's builds. */
   readonly image: string
+  /** The reference of one build. Without it, the container has the manifest's own name, which follows the builds. */
+  readonly pinned?: string | undefined
 }
 
 type Writer = Pick<ContainerWriter, 'write' | 'close'>
@@ -77,7 +79,7 @@ export class LiveUpdate extends EventEmitter {
 
   /** Called whenever the app's containers have changed. */
   follow(containers: readonly RunningContainer[], openWriter: (node: string) => Promise<Writer>): void {
-    this.#containers = containers.filter(({ image }) => this.#plan.images.has(image))
+    this.#containers = containers.filter(container => this.#runsOwnBuild(container))
     this.#openWriter = openWriter
     if (this.#closed.signal.aborted) return
     for (const { node } of this.#containers) this.#writerOn(node).catch(() => undefined)
@@ -89,6 +91,12 @@ export class LiveUpdate extends EventEmitter {
     if (this.#pending) this.#giveUp()
     this.#closed.abort()
     for (const node of this.#writers.keys()) this.#closeWriter(node)
+  }
+
+  /** Another run may have deployed its own build. Only a run with this one would find and undo the synced files. */
+  #runsOwnBuild({ image, pinned }: RunningContainer): boolean {
+    const tag = this.#plan.images.get(image)?.tag
+    return tag !== undefined && (pinned === undefined || pinned.endsWith(`:${tag}`))
   }
 
   #giveUp(obstacle?: SyncObstacle): false {
@@ -107,7 +115,7 @@ export class LiveUpdate extends EventEmitter {
     if (!containers || this.#closed.signal.aborted) return
     const unused = pending?.images.find(key => !containers.some(({ image }) => image === key))
     if (pending && unused)
-      return void this.#giveUp(toObstacle(describeEdit(pending.edit), `no container of ${unused} is running`))
+      return void this.#giveUp(toObstacle(describeEdit(pending.edit), `no container runs this build of ${unused}`))
     const outdated = this.#listOutdated()
     for (const container of outdated) if (!this.#busy.has(container.node)) void this.#serve(container)
     if (!pending || outdated.some(({ node }) => !this.#lost.has(node))) return
