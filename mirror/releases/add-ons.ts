@@ -58,10 +58,13 @@ const attempted = new Set<string>()
 export const isPending = (addOn: AddOn, cacheFolder: string): boolean =>
   !isDownloaded(addOn, cacheFolder) && !attempted.has(pathOfPart(cacheFolder, addOn.part)) && !areDownloadsOff()
 
+/** For the rest of this process, its image gets the fallback. */
+export const giveUp = ({ part }: AddOn, cacheFolder: string): void => void attempted.add(pathOfPart(cacheFolder, part))
+
 export async function downloadAddOns(wanted: readonly AddOn[], options: BuildOptions): Promise<void> {
   const pending = wanted.filter(addOn => isPending(addOn, options.cacheFolder))
   await downloadReleases(pending, options)
-  for (const { part } of pending) attempted.add(pathOfPart(options.cacheFolder, part))
+  for (const addOn of pending) giveUp(addOn, options.cacheFolder)
 }
 
 /** For `BuildEnvironment`. Throws `image-build-failed` if the image's tag stands for a release that cannot be had. */

@@ -111,7 +111,7 @@ const layouts = {
     versionArguments: { traefik: ['version'] },
     flagTrial: { before: ['healthcheck'], after: ['--ping.entrypoint=none'], prints: 'missing none entry point' },
     mayBeDynamic: ['traefik'],
-    fallback: "conda-forge's earlier Traefik is used instead; up --update tries the download again.",
+    fallback: "conda-forge's earlier Traefik is used instead; the next up tries the download again.",
   }),
   // Dockerfile
   'metrics-server': version => ({

@@ -40,7 +40,9 @@ npm install --prefer-offline "./$(npm pack --silent ${project})"; chown -R ${use
 )
 
 step('up builds the lab without a download, and a second one changes nothing', async () => {
-  expect(noticesOf(await up())).not.toMatch(/To compile|download failed/)
+  const notices = noticesOf(await up())
+  expect(notices).not.toMatch(/To compile|download failed/)
+  expect(notices).toContain('traefik cannot be downloaded')
   expect(changedIds(await up())).toEqual([])
 })
 

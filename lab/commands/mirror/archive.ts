@@ -89,7 +89,9 @@ export const importMirror = (file: string): Step =>
     partsOfRun(run).use(plan.record)
     const missing = [
       ...plan.missing.map(({ name }) => name),
-      ...listImages(run).flatMap(image => (images.has(image) ? [] : `image ${image.name}`)),
+      ...listImages(run).flatMap(image =>
+        [image, image.fallback ?? image].some(build => images.has(build)) ? [] : `image ${image.name}`,
+      ),
     ]
     return [
       `Added ${counted(added.steps, 'part')} and ${counted(added.images, 'image')} to ${options.cacheFolder}.`,

@@ -118,6 +118,15 @@ test('the first run that can download the patched Traefik replaces the old one, 
   expect(await up('stopped')).toMatchObject({ tag: released, outcome: 'ok' })
 })
 
+test('without a network, a lab with the old Traefik has nothing to change, and says why it stays', async () => {
+  await provideFallbackBase()
+  for (const { name, tag } of addOns.map(({ image }) => imageContext(image, 'linux/amd64')))
+    write(join(cacheFolder(), `images/mirror/${name}-${tag}.json`))
+  vi.mocked(locateRelease).mockRejectedValue(new Error('no route'))
+  const text = expect.stringMatching(/\ntraefik cannot be downloaded: github.com: no route\. conda-forge's[^\n]*$/)
+  expect(await up('absent', { check: true })).toEqual({ tag: fallback, outcome: 'ok', downloaded: 0, text })
+})
+
 test('an add-on that refuses our flags is built as before, under the tag of that build', async () => {
   await provideFallbackBase()
   publish(release => `case "$*" in *--ping=*|*-ml-labels*) echo unknown flag; exit 2; esac\n${scriptFor(release)}`)

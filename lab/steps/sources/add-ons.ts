@@ -12,7 +12,15 @@ import type { Contents } from '../../../mirror/archive/format.ts'
 import { readPublishedContents } from '../../../mirror/archive/published.ts'
 import type { BuildOptions } from '../../../mirror/build-step.ts'
 import { importedFile } from '../../../mirror/earlier-parts.ts'
-import { type AddOn, addOnOf, downloadAddOns, isDownloaded, isPending } from '../../../mirror/releases/add-ons.ts'
+import {
+  type AddOn,
+  addOnOf,
+  downloadAddOns,
+  giveUp,
+  isDownloaded,
+  isPending,
+} from '../../../mirror/releases/add-ons.ts'
+import { findOrigins } from '../../../mirror/releases/origins.ts'
 import { images, listBundledImages } from '../../../roles/images/role.ts'
 import { imageCacheOf, partsOfRun } from './parts.ts'
 
@@ -56,6 +64,22 @@ export function listAddOnDownloads(run: Run): readonly AddOn[] {
     const addOn = addOnOf(image)
     return addOn && isPending(addOn, cacheFolder()) && !findKeptTag(run, image) ? [addOn] : []
   })
+}
+
+/** A fallback that is built already stays while its release is unavailable. That is no change, also in a plan. */
+export async function keepBuiltFallbacks(run: Run): Promise<void> {
+  for (const addOn of listAddOnDownloads(run)) {
+    const { fallback } = addOn.release
+    if (!fallback || !imageCacheOf('mirror').has(imageContext(addOn.image, 'linux/amd64'))) continue
+    const [origin] = await findOrigins([addOn], run.signal)
+    if (!origin || 'files' in origin) continue
+    giveUp(addOn, cacheFolder())
+    run.emit({
+      type: 'notice',
+      level: 'warning',
+      text: `${addOn.name} cannot be downloaded: ${origin.reason}. ${fallback}`,
+    })
+  }
 }
 
 /** A failure is worth a question only if it makes this machine build an image. */

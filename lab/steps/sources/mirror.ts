@@ -55,7 +55,7 @@ import { folderOf } from '../../../mirror/step-key.ts'
 import { everyStep, mirrorSteps } from '../../../mirror/steps.ts'
 import { allImages, buildsInLab, imagesForLab, withRecordedTag } from '../../../roles/images/role.ts'
 import { servesGatewayApi } from '../../../systems/ingress/system.ts'
-import { chooseBuild, listAddOnDownloads, provideAddOns } from './add-ons.ts'
+import { chooseBuild, keepBuiltFallbacks, listAddOnDownloads, provideAddOns } from './add-ons.ts'
 import { chooseHypervisor, withLabKernel } from './hypervisor.ts'
 import { imageCacheOf, partsOfRun, recordParts, useParts } from './parts.ts'
 import { type PartsPlan, planParts, type Wanted } from './parts-plan.ts'
@@ -77,6 +77,7 @@ export function mirror(): Step {
 }
 
 async function provideMirror(run: Run, title: string): Promise<void> {
+  await keepBuiltFallbacks(run)
   const plan = await planMirror(run)
   useParts(run, plan.record)
   if (plan.steps.length === 0) {
