@@ -24,13 +24,14 @@ test.runIf(needs('linux'))("a pod's ports are read from the kernel, without a co
   // As the kubelet names cgroups with the drivers systemd and cgroupfs. The process 5 has ended.
   const proc = writeFolder({
     '5/cgroup': '0::/kubepods.slice/kubepods-besteffort.slice/kubepods-besteffort-poda_1.slice/cri-containerd-0.scope',
-    '7/cgroup': '0::/kubepods.slice/kubepods-besteffort.slice/kubepods-besteffort-poda_1.slice/cri-containerd-1.scope',
+    [`${process.pid}/cgroup`]:
+      '0::/kubepods.slice/kubepods-besteffort.slice/kubepods-besteffort-poda_1.slice/cri-containerd-1.scope',
     '8/cgroup': '0::/kubepods/burstable/podb-2/2',
     '8/net/tcp': '  sl  local_address rem_address   st\n',
   })
-  for (const name of ['net', 'stat']) symlinkSync(`/proc/${process.pid}/${name}`, join(proc, '7', name))
+  for (const name of ['net', 'stat']) symlinkSync(`/proc/${process.pid}/${name}`, `${proc}/${process.pid}/${name}`)
   const found = parseListeners(String(execFileSync('sh', ['-ec', listenersScript(['a-1', 'b-2', 'c-3'], proc)])))
-  expect([...found.keys()]).toEqual(['a-1', 'b-2'])
+  expect([...found.keys()].sort()).toEqual(['a-1', 'b-2'])
   expect(found.get('a-1')?.open).toContain(open.port)
   expect(found.get('a-1')?.open).not.toContain(local.port)
   expect(found.get('a-1')?.local).toContain(local.port)
@@ -87,9 +88,10 @@ test.runIf(needs('linux')).each([
 })
 
 test('IPv6 sockets count, and those on ::1 are local', () => {
-  const line = (address: string, port: string) => `   0: ${address}:${port} ${'0'.repeat(32)}:0000 0A 00000000:00000000`
+  const line = (address: string, port: string) =>
+    `7/net/tcp6:   0: ${address}:${port} ${'0'.repeat(32)}:0000 0A 00000000:00000000`
   const lines = [line('0'.repeat(32), '0050'), line(`${'0'.repeat(24)}01000000`, '0051')]
-  expect(parseListeners(['pod a', ...lines].join('\n')).get('a')).toMatchObject({ open: [80], local: [81] })
+  expect(parseListeners(['7/cgroup:poda', ...lines].join('\n')).get('a')).toMatchObject({ open: [80], local: [81] })
 })
 
 const pods = ['a', 'b'].map(

@@ -53,28 +53,33 @@ export const startInForeground = "Let the container's command start the program,
 /** By the uid of a pod. A pod is missing if its node does not answer, or shows none of its processes. */
 export type ListenersByPod = ReadonlyMap<string | undefined, Listeners>
 
+/** A cgroup has the pod's uid, with underscores if systemd manages the cgroups. */
+const cgroupPatterns = (uid: string): readonly string[] => ['-e', `pod${uid}`, '-e', `pod${uid.replaceAll('-', '_')}`]
+
 /**
- * Prints `pod UID`, the listening sockets and the processes of each pod. A process shows the sockets of its network
- * namespace, and its cgroup has the pod's uid, with underscores if systemd manages the cgroups. Only `ss` shows whether
- * a socket on `::` refuses IPv4. For a pod without sockets, it names each `cmdline` that has a very long duration.
+ * Prints the processes of the pods, and the listening sockets of one process of each, which shows its whole network
+ * namespace. Each part begins with a pid. Only `ss` shows whether a socket on `::` refuses IPv4. A `sleep` with a very
+ * long duration gets a line with its `cmdline`. Starting a program is slow on a local host, so each reads all pods.
  */
 export const listenersScript = (uids: readonly string[], proc = '/proc'): string => sh`cd ${proc}
-for uid in ${uids}; do
-  cgroups=$(grep -lsF -e "pod$uid" -e "pod$(echo "$uid" | tr - _)" [0-9]*/cgroup) || :
-  stats= commands=
-  for cgroup in $cgroups; do stats="$stats \${cgroup%/*}/stat" commands="$commands \${cgroup%/*}/cmdline"; done
-  for cgroup in $cgroups; do
-    pid=\${cgroup%/*}
-    [ -r "$pid/net/tcp" ] || continue
-    echo "pod $uid"
-    sockets=$(grep -hsE ':0000 0[A7] ' "$pid/net/tcp" "$pid/net/tcp6" "$pid/net/udp" "$pid/net/udp6") || :
-    echo "$sockets"
-    case $sockets in *': 00000000000000000000000000000000:'*) nsenter --net="$pid/ns/net" ss -Hltne6 2>/dev/null || : ;; esac
-    cat $stats 2>/dev/null || :
-    [ -n "$sockets" ] || grep -lszxE 'inf(inity)?|[1-9][0-9]{3,}s?|[1-9][0-9]*[hd]' $commands || :
-    break
-  done
-done`
+pods= pids= firsts= tables= stats= sleeps=
+for member in $(grep -sHoF -m 1 ${uids.flatMap(cgroupPatterns)} [0-9]*/cgroup); do
+  pid=\${member%%/*} pod=\${member#*:}
+  [ -r "$pid/net/tcp" ] || continue
+  echo "$member"
+  pids="$pids $pid" stats="$stats $pid/stat"
+  case "$pods " in *" $pod "*) continue ;; esac
+  pods="$pods $pod" firsts="$firsts $pid" tables="$tables $pid/net/tcp $pid/net/tcp6 $pid/net/udp $pid/net/udp6"
+done
+[ -n "$pids" ] || exit 0
+sockets=$(grep -sHE ':0000 0[A7] ' $tables) || :
+states=$(cat $stats 2>/dev/null) || :
+printf '%s\n' "$sockets" "$states"
+for pid in $firsts; do
+  case $sockets in *"$pid/net/tcp6:"*) echo "$pid/ss"; nsenter --net="$pid/ns/net" ss -Hltne6 2>/dev/null || : ;; esac
+done
+for pid in $pids; do case $states in *"$pid (sleep)"*) sleeps="$sleeps $pid/cmdline" ;; esac; done
+[ -z "$sleeps" ] || grep -lszxE 'inf(inity)?|[1-9][0-9]{3,}s?|[1-9][0-9]*[hd]' $sleeps || :`
 
 /** 127.0.0.0/8, also mapped to IPv6, and ::1. The kernel prints each group of four bytes in reverse. */
 const loopbackAddress = /^((0{16}FFFF0000)?\w{6}7F|0{24}01000000)$/
@@ -85,16 +90,15 @@ const states = { tcp: '0A', udp: '07' }
 /** Linux reports CPU time in these units on every architecture. */
 const ticksPerSecond = 100
 
-export const parseListeners = (output: string): ListenersByPod =>
-  new Map(
-    output
-      .split(/^pod /m)
-      .slice(1)
-      .map(section => [section.split('\n', 1)[0], parsePod(section)]),
-  )
+export function parseListeners(output: string): ListenersByPod {
+  const members = [...output.matchAll(/^(\d+)\/cgroup:pod(\S+)/gm)]
+  const uids = new Map(members.map(([, pid, uid = '']) => [Number(pid), uid.replaceAll('_', '-')]))
+  const parts = indexBy(output.split(/^(?=\d+[/ ])/m), part => [uids.get(Number.parseInt(part, 10)) ?? []].flat())
+  return new Map([...parts].map(([uid, ofPod]) => [uid, parsePod(ofPod.join(''))]))
+}
 
 function parsePod(section: string): Listeners {
-  const sockets = [...section.matchAll(/^\s*\d+: (\w+):(\w{4}) \S+ (\w\w) /gm)].map(
+  const sockets = [...section.matchAll(/^\d+\/net\/\w+: *\d+: (\w+):(\w{4}) \S+ (\w\w) /gm)].map(
     ([, address = '', port = '', state]) => ({
       port: Number.parseInt(port, 16),
       state,

@@ -163,7 +163,10 @@ export class FakeLab {
   /** In the format of /proc/net/tcp: proc_net_tcp(5) and the kernel's Documentation/networking/proc_net_tcp.rst. */
   #listSockets(): string {
     const hex = (port: number): string => port.toString(16).toUpperCase().padStart(4, '0')
-    return ['pod uid-web', ...this.openPorts.map(port => `   0: 00000000:${hex(port)} 00000000:0000 0A `)].join('\n')
+    return [
+      '7/cgroup:poduid-web',
+      ...this.openPorts.map(port => `7/net/tcp:   0: 00000000:${hex(port)} 00000000:0000 0A `),
+    ].join('\n')
   }
 
   #answer<T>(request: string, answer: () => T): Promise<T> {
