@@ -67,7 +67,7 @@ step('a saved edit reaches the programs under --watch', async () => {
   const pid = await type(sh`node_modules/.bin/andamio up --app practica --watch >${log} 2>&1 & echo $!`)
   try {
     await expect.poll(read, { timeout: 120_000 }).toMatch(/Watching/)
-    await type(`sed -i "1i console.error('edited')" fileManager.mjs`)
+    await type(`sed -i "1i if (process.argv[2] !== 'client') console.error('edited')" fileManager.mjs`)
     await expect.poll(read, { timeout: 180_000 }).toMatch(/Deployed fileManager.mjs[\s\S]*server-deployment.* edited/)
   } finally {
     await type(sh`kill ${pid.trim()}; tail --pid ${pid.trim()} -f /dev/null`)
