@@ -1,21 +1,62 @@
-/** Ends the servers of an app before their broker restarts. */
+/** Ends the servers of an app before their broker restarts, or after it has restarted by itself. */
 import type { Loss } from '../../engine/report/events.ts'
 import { type AnyResource, absent, present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import { type AnyObject, refOf } from '../api/objects.ts'
+import { type AnyObject, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { brokerAnnotation, type Calls, findCalls } from './callers.ts'
 import type { Catalog, Declared } from './catalog.ts'
+import { readPods } from './diagnosis.ts'
 import { findTerminatingClaimLosses, podDataLosses } from './losses.ts'
 import { manifest } from './manifest.ts'
 import { storesOf } from './mounts.ts'
+import { startOf } from './pod-failures/certainty.ts'
+import { readTime, secondsOf } from './pod-failures/evidence.ts'
 import { fieldAt } from './read/parsed.ts'
+import { stringsAt } from './references.ts'
+import { isServing } from './service-ports.ts'
 
 const limitSeconds = 300
 
-/** The Deployments that run, and whose broker is about to get new pods. */
+/** The Deployments that run, and whose broker is about to get new pods, or has forgotten them. */
 type Running = readonly { readonly id: string; readonly loses: readonly Loss[] }[]
+
+/** When a whole lab starts, a server may begin this much earlier than its broker, and wait for it. */
+const headStartSeconds = 60
+
+/** The kubelet gives this reason to a container that has ended with its node, and the time at which it noticed that. */
+const hasEndedWithNode = (ended: { readonly reason?: string | undefined } | undefined): boolean =>
+  ended?.reason === 'Unknown'
+
+/** A broker knows no server that has started before this time. Undefined if it does not run, and is not about to. */
+function memoryStartOf(broker: Pod, now: number): number | undefined {
+  const containers = broker.status.containerStatuses ?? []
+  if (containers.some(({ state }) => hasEndedWithNode(state?.terminated))) return now - headStartSeconds
+  if (!isServing(broker)) return undefined
+  const crashes = containers
+    .flatMap(({ lastState }) => lastState?.terminated ?? [])
+    .filter(one => !hasEndedWithNode(one))
+  const times = [...stringsAt(broker, 'metadata.creationTimestamp'), ...crashes.map(({ finishedAt }) => finishedAt)]
+  return Math.max(startOf(broker) - headStartSeconds, ...times.map(secondsOf))
+}
+
+/** Whether every server has registered with a process of the broker that no longer exists. */
+export function hasForgottenServers(brokers: readonly Pod[], servers: readonly Pod[], now: number): boolean {
+  const isLive = ({ metadata }: Pod): boolean => !metadata.deletionTimestamp
+  const starts = brokers.filter(isLive).flatMap(pod => memoryStartOf(pod, now) ?? [])
+  const registered = servers.filter(isLive)
+  const isForgotten = (pod: Pod): boolean => isServing(pod) && startOf(pod) < Math.min(...starts)
+  return starts.length > 0 && registered.length > 0 && registered.every(isForgotten)
+}
+
+async function readIfForgotten(reader: ClusterReader, { called, callers }: Calls): Promise<boolean> {
+  async function listPods(workloads: readonly Declared[]): Promise<readonly Pod[]> {
+    const live = (await Promise.all(workloads.map(({ ref }) => reader.find(ref)))).flatMap(object => object ?? [])
+    return (await Promise.all(live.map(object => readPods(reader, object)))).flatMap(({ current }) => current)
+  }
+  return hasForgottenServers(...(await Promise.all([listPods(called), listPods(callers), readTime(reader)])))
+}
 
 /**
  * A server registers only at its start, and goes on sending heartbeats to a new broker, which a course's broker does
@@ -39,7 +80,7 @@ function serversEnded(
     const getsNewPods = brokers.some(
       broker => !broker || broker.differs.some(({ attribute }) => /^(object$|spec\.template\.)/.test(attribute)),
     )
-    if (!getsNewPods && !isRestart) return []
+    if (!getsNewPods && !isRestart && !(await readIfForgotten(reader, { callers, called }))) return []
     const [servers, live] = await Promise.all([
       compareAll(callers),
       Promise.all(callers.map(({ ref }) => reader.find(ref))),
@@ -71,7 +112,7 @@ function serversEnded(
       const listLive = async (): Promise<readonly AnyObject[]> =>
         (await Promise.all(callers.map(({ ref }) => on.find(ref)))).flatMap(object => object ?? [])
       for (const object of await listLive()) await on.delete(refOf(object), object.metadata.uid, 'Foreground')
-      await on.until("the old servers to end, before their broker's pods are replaced", limitSeconds, async () => {
+      await on.until('the old servers to end, so that new ones register with their broker', limitSeconds, async () => {
         const remaining = await listLive()
         return remaining.length === 0 || remaining.map(({ metadata }) => metadata.name).join(', ')
       })
@@ -80,7 +121,7 @@ function serversEnded(
 }
 
 /** The brokers of an app, with the Deployments that call them. */
-function findBrokers(catalog: Catalog, app: string): Calls {
+export function findBrokers(catalog: Catalog, app: string): Calls {
   const objects = catalog.objects.filter(({ bundle }) => bundle.name === app)
   const calls = findCalls(objects, catalog, ({ object }) => fieldAt(object, brokerAnnotation) !== undefined)
   return { ...calls, callers: calls.callers.filter(({ ref }) => ref.kind === 'Deployment') }

@@ -54,6 +54,16 @@ step('no command disturbs the programs', async () => {
   await expectServed()
 })
 
+step('status notices a broker that has lost its servers, and up makes them register again', async () => {
+  await type(
+    'npx andamio kubectl delete pods -l app=broker && npx andamio kubectl rollout status deploy/broker-deployment',
+  )
+  const status = async () => (await type('npx andamio status 2>&1; echo exit $?')).replace(/\s+/g, ' ')
+  await expect.poll(status, { timeout: 60_000 }).toMatch(/has restarted since its servers registered.*exit 69/)
+  await type('npx andamio up')
+  await expectServed()
+})
+
 step('after an edit of the broker, and after a restart, the servers are registered with the new one', async () => {
   await type('sed -i s/256Mi/300Mi/ broker/deployment.yaml && npx andamio up --app practica')
   await expectServed()

@@ -1,10 +1,12 @@
-/** An app fails if its servers announce an address that does not lead from this machine to them. */
+/** An app fails if its servers announce an address that does not lead from this machine to them, or if their broker may have lost it. */
+import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { loopback } from '../../../engine/play/run/ports.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import type { Declared } from '../../../kube/manifest/catalog.ts'
 import { findKey } from '../../../kube/manifest/replacements.ts'
 import { mappingAt, selects } from '../../../kube/manifest/selectors.ts'
+import { findBrokers, hasForgottenServers } from '../../../kube/manifest/servers-ended.ts'
 import { buildFor } from '../../../kube/systems/images.ts'
 import { buildsOf } from '../../../kube/systems/system.ts'
 import { describeNetwork, formatReplacement, listAddressUses } from '../check/old-addresses.ts'
@@ -29,7 +31,26 @@ export function readAnnouncing(run: Run, name: string): Announcing {
 
 export function findAnnouncementProblems(observation: Observation): readonly AppProblem[] {
   const { announcing } = observation
-  return announcing ? [...findOldAddresses(observation, announcing), ...findFirewall(observation, announcing)] : []
+  if (!announcing) return []
+  return [
+    ...findOldAddresses(observation, announcing),
+    ...findFirewall(observation, announcing),
+    ...findForgetfulBroker(observation),
+  ]
+}
+
+/** No client may be sent to find out, and some servers do register again. */
+function findForgetfulBroker({ app, lab, catalog, workloads, now }: Observation): readonly AppProblem[] {
+  const { called, callers } = findBrokers(catalog, app)
+  const podsOf = (some: readonly Declared[]) =>
+    workloads.flatMap(({ declared, pods }) => (some.includes(declared) ? pods : []))
+  if (!called[0] || !hasForgottenServers(podsOf(called), podsOf(callers), now)) return []
+  const finding = {
+    message: 'has restarted since its servers registered, so it may know none of them',
+    next: `Restart the servers: ${commandFor(lab, 'up')}\nIf they need not register again, write \`broker: false\` under apps.${app}.`,
+    isUnknown: true,
+  } as const
+  return [locate(finding, called[0])]
 }
 
 /** Only an address that is followed by a NodePort of its own workload counts as announced. */
