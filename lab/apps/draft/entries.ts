@@ -246,6 +246,7 @@ function formatInstall(
     ...(fields.valuesFiles ? [`valuesFiles: ${formatPaths(fields.valuesFiles, base)}`] : []),
     ...alternatives.map(paths => guess({ kind: 'alternative', subject: `valuesFiles: ${formatPaths(paths, base)}` })),
     ...(leftOut.length > 0 ? [guess({ kind: 'left-out', subject: oneLine(leftOut.join(', ')) })] : []),
+    ...(leftOut.some(flag => flag.startsWith('--set')) ? ['# in place of --set, write values: { KEY: VALUE }'] : []),
   ]
 }
 

@@ -83,7 +83,7 @@ function describeImages({ documents, builds, system: { publications = [] } }: Ap
       const key = keyFor(image, Object.keys(builds))
       if (key === undefined) return []
       const isPublished = publications.some(([published]) => published === key)
-      return `the image ${image}, which up ${isPublished ? 'publishes' : 'puts only into this lab; `publish` pushes it'}`
+      return `the image ${image}, which up ${isPublished ? 'publishes' : 'puts only into this lab; with `publish: true` in the inventory, it pushes it'}`
     })
 }
 

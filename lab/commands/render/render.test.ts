@@ -56,6 +56,13 @@ test('prints a file as it was written, without a lab and without the program of 
   expect(notes).toContain('the image ana/web:latest, which up puts only into this lab')
 })
 
+test('refuses the name of a built image that only up can run', async () => {
+  const files = { 'k8s/web.yml': web.replace('ana/', 'gcr.io//'), 'web/Dockerfile': 'FROM scratch\n' }
+  const { exit, text, error } = await writeShop(files, { images: { 'gcr.io//web': './web' } }).render()
+  expect({ exit, text }).toEqual({ exit: 64, text: '' })
+  expect(error).toContain('has the invalid image name gcr.io//web:latest')
+})
+
 test('lets another cluster pull an image that has the pull policy Never', async () => {
   const { render } = writeShop({
     'k8s/web.yml': `${web}    imagePullPolicy: Never\n`,

@@ -8,8 +8,10 @@ import { counted, printable } from '../../../engine/report/text.ts'
 import { Late } from '../../../engine/resource/late.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
-import type { AnyObject, ObjectRef } from '../../../kube/api/objects.ts'
+import { type AnyObject, type ObjectRef, refOf, showRef } from '../../../kube/api/objects.ts'
+import { qualifyName } from '../../../kube/images/loaded.ts'
 import { assertNoMistakes } from '../../../kube/manifest/read/parsed.ts'
+import { buildFor, imageUsesIn } from '../../../kube/systems/images.ts'
 import { systemsFact } from '../../../kube/systems/system.ts'
 import type { App } from '../../apps/read/app.ts'
 import { findApp, loadApps } from '../../inventory/lab-apps.ts'
@@ -57,7 +59,21 @@ async function readChosenApps(run: Run, name: string | undefined): Promise<reado
       next: 'Run `init` in your project, or add it under `apps:` (docs/guides/apps.md).',
     })
   assertNoMistakes(apps.flatMap(({ mistakes }) => mistakes))
+  for (const app of apps) assertValidImageNames(app)
   return apps
+}
+
+/** `up` runs a built image under any name, even a placeholder, but no other cluster could. */
+function assertValidImageNames({ documents, builds, system }: App): void {
+  for (const { object, place } of documents)
+    for (const { image } of imageUsesIn(object))
+      if (buildFor(image, builds) && !qualifyName(image))
+        throw usageError({
+          code: 'image-name',
+          message: `${showRef(refOf(object))} has the invalid image name ${image}, which no other cluster can pull`,
+          place,
+          next: `Correct it in the manifest, or under values for a chart. Write the same name under apps.${system.name}.images.`,
+        })
 }
 
 async function readServices(run: Run, refs: readonly ObjectRef[]): Promise<readonly AnyObject[]> {
