@@ -27,7 +27,7 @@ const within = [...user.within, 'env', '--chdir', folder]
 /** The user has the mirror, but no image. */
 async function installPackage(): Promise<void> {
   const install = sh`mkdir -p ${folder}; cd ${folder}
-npm pack ${project}; npm install --prefix . ./andamio-*.tgz`
+npm pack --silent ${project}; npm install --prefix . ./andamio-*.tgz`
   await runScript([], install)
 }
 
