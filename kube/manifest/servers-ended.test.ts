@@ -11,6 +11,7 @@ test.each([
   ['a broker that has crashed at once', [crashed({}, 95)], [running(80)], true],
   ['a crash before the servers started', [crashed({}, 95)], [running(99)], false],
   ['a lab that has started', [crashed({ reason: 'Unknown' }, 95)], [running(80)], false],
+  ['a broker on a stopped node', [running(5, false)], [running(9)], true],
   ['a broker whose node is back', [rebooted], [running(9)], true],
   ['a server that has restarted too', [running(500)], [running(9), running(505)], false],
   ['a server that is about to restart', [running(500)], [running(9), rebooted], false],
@@ -26,4 +27,10 @@ test('a new pod of the broker knows no earlier server', () => {
   const pod = podOf('broker', running(22))
   const broker = { ...pod, metadata: { ...pod.metadata, creationTimestamp: at(20) } }
   expect(hasForgottenServers([broker], [podOf('server', running(9))], 30)).toBe(true)
+})
+
+test('servers stay while one cannot end', () => {
+  const server = podOf('server', running(9))
+  const stuck = { ...server, metadata: { ...server.metadata, deletionTimestamp: at(300) } }
+  expect(hasForgottenServers([podOf('broker', running(500))], [server, stuck], 600)).toBe(false)
 })

@@ -1,8 +1,8 @@
 /** Ends the servers of an app before their broker restarts, or after it has restarted by itself. */
-import type { Loss } from '../../engine/report/events.ts'
+import type { Change, Loss } from '../../engine/report/events.ts'
 import { type AnyResource, absent, present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import { type AnyObject, type Pod, refOf } from '../api/objects.ts'
+import { type AnyObject, type ContainerStatus, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { brokerAnnotation, type Calls, findCalls } from './callers.ts'
@@ -25,29 +25,33 @@ type Running = readonly { readonly id: string; readonly loses: readonly Loss[] }
 /** When a whole lab starts, a server may begin this much earlier than its broker, and wait for it. */
 const headStartSeconds = 60
 
-/** The kubelet gives this reason to a container that has ended with its node, and the time at which it noticed that. */
-const hasEndedWithNode = (ended: { readonly reason?: string | undefined } | undefined): boolean =>
-  ended?.reason === 'Unknown'
+/** The kubelet gives the reason Unknown to a container that has ended with its node, at the time when it notices that. */
+const ownEndOf = (state: ContainerStatus['state']): readonly (string | undefined)[] =>
+  state?.terminated && state.terminated.reason !== 'Unknown' ? [state.terminated.finishedAt] : []
 
-/** A broker knows no server that has started before this time. Undefined if it does not run, and is not about to. */
+const isFailing = ({ state }: ContainerStatus): boolean =>
+  ownEndOf(state).length > 0 || /BackOff|Err/.test(state?.waiting?.reason ?? '')
+
+/** A broker knows no server that has started before this time. One that is neither ready nor failing is about to start. */
 function memoryStartOf(broker: Pod, now: number): number | undefined {
   const containers = broker.status.containerStatuses ?? []
-  if (containers.some(({ state }) => hasEndedWithNode(state?.terminated))) return now - headStartSeconds
-  if (!isServing(broker)) return undefined
-  const crashes = containers
-    .flatMap(({ lastState }) => lastState?.terminated ?? [])
-    .filter(one => !hasEndedWithNode(one))
-  const times = [...stringsAt(broker, 'metadata.creationTimestamp'), ...crashes.map(({ finishedAt }) => finishedAt)]
-  return Math.max(startOf(broker) - headStartSeconds, ...times.map(secondsOf))
+  if (containers.some(isFailing)) return undefined
+  const times = [
+    ...stringsAt(broker, 'metadata.creationTimestamp'),
+    ...containers.flatMap(one => ownEndOf(one.lastState)),
+  ]
+  return Math.max((isServing(broker) ? startOf(broker) : now) - headStartSeconds, ...times.map(secondsOf))
 }
 
-/** Whether every server has registered with a process of the broker that no longer exists. */
+/**
+ * Whether every server has registered with a process of the broker that no longer exists. Not while one is terminating:
+ * on a lost node, its Deployment could not be deleted.
+ */
 export function hasForgottenServers(brokers: readonly Pod[], servers: readonly Pod[], now: number): boolean {
   const isLive = ({ metadata }: Pod): boolean => !metadata.deletionTimestamp
   const starts = brokers.filter(isLive).flatMap(pod => memoryStartOf(pod, now) ?? [])
-  const registered = servers.filter(isLive)
-  const isForgotten = (pod: Pod): boolean => isServing(pod) && startOf(pod) < Math.min(...starts)
-  return starts.length > 0 && registered.length > 0 && registered.every(isForgotten)
+  const isForgotten = (pod: Pod): boolean => isLive(pod) && isServing(pod) && startOf(pod) < Math.min(...starts)
+  return starts.length > 0 && servers.length > 0 && servers.every(isForgotten)
 }
 
 async function readIfForgotten(reader: ClusterReader, { called, callers }: Calls): Promise<boolean> {
@@ -57,6 +61,9 @@ async function readIfForgotten(reader: ClusterReader, { called, callers }: Calls
   }
   return hasForgottenServers(...(await Promise.all([listPods(called), listPods(callers), readTime(reader)])))
 }
+
+const replacesPods = ({ attribute, before }: Change): boolean =>
+  /^(object$|spec\.template\.)/.test(attribute) || (attribute === 'spec.replicas' && before === 0)
 
 /**
  * A server registers only at its start, and goes on sending heartbeats to a new broker, which a course's broker does
@@ -77,10 +84,8 @@ function serversEnded(
     const compareAll = async (all: readonly Declared[]) =>
       isRestart ? [] : Promise.all(all.map(declared => compare(reader, declared)))
     const brokers = await compareAll(called)
-    const getsNewPods = brokers.some(
-      broker => !broker || broker.differs.some(({ attribute }) => /^(object$|spec\.template\.)/.test(attribute)),
-    )
-    if (!getsNewPods && !isRestart && !(await readIfForgotten(reader, { callers, called }))) return []
+    const getsNewPods = isRestart || brokers.some(broker => !broker || broker.differs.some(replacesPods))
+    if (!getsNewPods && !(await readIfForgotten(reader, { callers, called }))) return []
     const [servers, live] = await Promise.all([
       compareAll(callers),
       Promise.all(callers.map(({ ref }) => reader.find(ref))),
@@ -94,7 +99,9 @@ function serversEnded(
       const ofPods = podDataLosses(object, [...storesOf(object).keys()])
       return { id, loses: [...ofUpdate, ...ofPods, ...(await findTerminatingClaimLosses(reader, [object]))] }
     })
-    return (await Promise.all(running)).flat()
+    const found = (await Promise.all(running)).flat()
+    // A guess is not worth any data. The verdict then advises a restart.
+    return getsNewPods || found.every(({ loses }) => loses.length === 0) ? found : []
   }
   return {
     kind: 'servers-ended',

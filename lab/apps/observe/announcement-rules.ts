@@ -39,6 +39,8 @@ export function findAnnouncementProblems(observation: Observation): readonly App
   ]
 }
 
+export const restartedBroker = 'has restarted since its servers registered, so it may know none of them'
+
 /** No client may be sent to find out, and some servers do register again. */
 function findForgetfulBroker({ app, lab, catalog, workloads, now }: Observation): readonly AppProblem[] {
   const { called, callers } = findBrokers(catalog, app)
@@ -46,8 +48,8 @@ function findForgetfulBroker({ app, lab, catalog, workloads, now }: Observation)
     workloads.flatMap(({ declared, pods }) => (some.includes(declared) ? pods : []))
   if (!called[0] || !hasForgottenServers(podsOf(called), podsOf(callers), now)) return []
   const finding = {
-    message: 'has restarted since its servers registered, so it may know none of them',
-    next: `Restart the servers: ${commandFor(lab, 'up')}\nIf they need not register again, write \`broker: false\` under apps.${app}.`,
+    message: restartedBroker,
+    next: `Restart the app: ${commandFor(lab, 'restart', app)}\nIf they need not register again, write \`broker: false\` under apps.${app}.`,
     isUnknown: true,
   } as const
   return [locate(finding, called[0])]

@@ -1,7 +1,9 @@
 // Decides whether a submission caused a failure. If that is uncertain, the student loses no points.
+
 import type { Event, Failure } from '../../../../engine/report/events.ts'
 import { mappingAt } from '../../../../kube/manifest/selectors.ts'
 import type { Guess, GuessKind } from '../../../apps/guesses.ts'
+import { restartedBroker } from '../../../apps/observe/announcement-rules.ts'
 import type { ReportedCause } from '../../status/status.ts'
 
 /**
@@ -61,7 +63,7 @@ export function blameFailure(failure: Failure, root: string, apps: readonly stri
   if (mistakesInFiles.includes(code) || (code === 'image-build-failed' && /:\d+$/.test(place)))
     return isInSubmission && !hasExternalCause ? 'rejected' : 'unknown'
   // The pods have been ready, and the grader checks the lab before it gives marks.
-  if (code === 'app-failed') return 'partial'
+  if (code === 'app-failed' || message.endsWith(restartedBroker)) return 'partial'
   if (podOutage.test(details)) return 'unknown'
   if (code === 'workload-failed') return isInSubmission ? 'partial' : 'unknown'
   // An image that does not exist ends the wait early, as `workload-failed`.
