@@ -5,7 +5,7 @@ import { basename, join } from 'node:path'
 import { defineFact } from '../../engine/play/roles/fact.ts'
 import type { Build, BuildLog } from '../registry/builds.ts'
 import { buildContext, type ImageContext, listHashed } from './context.ts'
-import type { ContextFolder } from './context-files.ts'
+import { type ContextFolder, editorFile } from './context-files.ts'
 
 interface KnownBuilds extends Pick<BuildLog, 'current'> {
   readonly builds: readonly Omit<Build, 'digest'>[]
@@ -48,7 +48,7 @@ function hasOnlyNewInstallation({ builds }: KnownBuilds, image: ImageContext, ta
   // The inventory has the options of the build.
   const isSource = (path: string): boolean =>
     sources.has(path) || [image.dockerfile, ...ignoreFiles].includes(path) || basename(path) === 'andamio.yaml'
-  return changed.length > 0 && !changed.some(isSource)
+  return changed.some(path => !editorFile.test(basename(path))) && !changed.some(isSource)
 }
 
 /** The tag of a user's image in a lab with this log. */
