@@ -124,6 +124,7 @@ test('a file of sync that a later RUN reads is rebuilt each time, and the reason
           inventory: join(folder, 'andamio.yaml'),
           images: new Map([['web', buildContext(build, 'linux/amd64')]]),
           secretRules: { secretFiles: [], publicFiles: [] },
+          referenceOf: ({ tag }) => `registry.lab.internal/web:${tag}`,
         }),
       )
       return exitCode.done

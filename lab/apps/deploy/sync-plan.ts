@@ -31,6 +31,8 @@ export interface SyncSources {
   /** As they were built, by their names in the manifests. */
   readonly images: ReadonlyMap<string, ImageContext>
   readonly secretRules: SecretRules
+  /** What the pods call a build. The lab may keep it under an earlier tag. */
+  referenceOf(image: ImageContext): string
 }
 
 /** A file is held in memory, here and on the node. */
@@ -46,12 +48,12 @@ export class SyncPlan {
   #version = 0
 
   constructor(sources: SyncSources) {
-    const { app, inventory, images, secretRules } = sources
+    const { app, inventory, images } = sources
     const matchers = (app.entry.sync ?? []).map(written => ({ written, matches: toMatcher(written, inventory) }))
     const builds = matchers.length > 0 ? [...images].filter(([, image]) => !image.saved) : []
     const isCopied = (matches: (path: string) => boolean) =>
       builds.some(([, { folder, files }]) => files.some(file => matches(join(folder, file))))
-    this.images = new Map(builds.map(([key, image]) => [key, new SyncedImage(image, secretRules)]))
+    this.images = new Map(builds.map(([key, image]) => [key, new SyncedImage(image, sources)]))
     this.warnings = matchers
       .filter(({ matches }) => !isCopied(matches))
       .map(
@@ -93,6 +95,7 @@ function toMatcher(written: string, inventory: string): (path: string) => boolea
 /** What the containers of one image need, in addition to the image. */
 export class SyncedImage {
   readonly tag: string
+  readonly reference: string
   /** Of the last edit that has changed it. */
   version = 0
   readonly #image: ImageContext
@@ -103,8 +106,9 @@ export class SyncedImage {
   readonly #ignoreTimes: string
   #files: ReadonlySet<string>
 
-  constructor(image: ImageContext, secretRules: SecretRules) {
+  constructor(image: ImageContext, { secretRules, referenceOf }: SyncSources) {
     this.tag = image.tag
+    this.reference = referenceOf(image)
     this.#image = image
     this.#secretRules = secretRules
     this.#targets = new CopyTargets(image)

@@ -9,7 +9,7 @@ import type { ImageContext } from '../../../kube/images/context.ts'
 import { filesOfImages, listJournalsScript } from '../../../kube/nodes/container-files.ts'
 import { systemImages } from '../../../kube/systems/images.ts'
 import { systemsOf } from '../../../kube/systems/system.ts'
-import { platformOf } from '../../../roles/images/role.ts'
+import { platformOf, referenceOf } from '../../../roles/images/role.ts'
 import { manifests } from '../../../roles/manifests/role.ts'
 import { appliesManifests } from '../../inventory/lab-apps.ts'
 import { readSecretRules } from '../../steps/sources/secret-rules.ts'
@@ -73,6 +73,7 @@ const planSync = (app: App, onRolledOut: (plan: SyncPlan) => void): Step =>
     async perform(run) {
       if (run.options.check || run.hosts.isPartial || run.ending.reportedFailures.length > 0) return
       const secretRules = readSecretRules(run.lab)
-      onRolledOut(new SyncPlan({ app, inventory: run.lab.file, images: imagesOf(run, app), secretRules }))
+      const sources = { app, inventory: run.lab.file, images: imagesOf(run, app), secretRules }
+      onRolledOut(new SyncPlan({ ...sources, referenceOf: image => referenceOf(run.view(sharedTarget), image) }))
     },
   })

@@ -32,6 +32,7 @@ function open(sync: readonly string[] = ['www']) {
     inventory: at('andamio.yaml'),
     images: new Map([['web', image]]),
     secretRules: { secretFiles: [], publicFiles: [] },
+    referenceOf: ({ tag }) => `registry.lab.internal/web:${tag}`,
   })
   const [said, lost, containers]: [string[], Set<string>, RunningContainer[]] = [[], new Set(), []]
   const note = (text: string) => void said.push(text.replace(/\S*shop\//, '').replace(/ in [\d.]+ s/, ''))

@@ -95,8 +95,8 @@ export class LiveUpdate extends EventEmitter {
 
   /** Another run may have deployed its own build. Only a run with this one would find and undo the synced files. */
   #runsOwnBuild({ image, pinned }: RunningContainer): boolean {
-    const tag = this.#plan.images.get(image)?.tag
-    return tag !== undefined && (pinned === undefined || pinned.endsWith(`:${tag}`))
+    const own = this.#plan.images.get(image)?.reference
+    return own !== undefined && (pinned ?? own) === own
   }
 
   #giveUp(obstacle?: SyncObstacle): false {
