@@ -102,3 +102,9 @@ spec: { group: example.org, names: { kind: Pool }, versions: [{ name: v1 }] }`,
     expect(readdirSync(chart)).toEqual(['Chart.lock', 'Chart.yaml'])
   })
 })
+
+test.runIf(needs('helm'))('a chart whose folder is Templates is told what Helm reads', async () => {
+  const chart = writeFolder({ 'Chart.yaml': chartFile('db'), 'Templates/all.yaml': configMap('a') })
+  const { mistakes } = await readChart({ chart, release: 'db' })
+  expect(mistakes).toMatchObject([{ next: expect.stringContaining('templates, in lower case') }])
+})

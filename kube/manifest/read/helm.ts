@@ -57,7 +57,8 @@ export async function readChart(source: ChartSource, progress?: Progress): Promi
     else requirePinned(source)
     const helm = { program: await findRenderer('helm', progress), scratch, progress }
     const chart = isLocal ? await addDependencies(helm, source.chart) : await pullChart(helm, source)
-    return requireObjects(await renderRelease(helm, { ...source, chart }, place), place)
+    const hint = 'Helm reads only the folder templates, in lower case, and the values must enable something in it.'
+    return requireObjects(await renderRelease(helm, { ...source, chart }, place), place, hint)
   } catch (error) {
     return toParseFailure(error)
   } finally {

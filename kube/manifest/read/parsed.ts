@@ -64,7 +64,11 @@ export function toParseFailure(error: unknown): ParsedManifests {
 }
 
 /** A source without any object is a mistake, so that an emptied folder never prunes an app. */
-export function requireObjects(parsed: ParsedManifests, place: string): ParsedManifests {
+export function requireObjects(
+  parsed: ParsedManifests,
+  place: string,
+  hint = 'In a folder, manifests end in .yaml, .yml or .json.',
+): ParsedManifests {
   if (parsed.objects.length > 0 || parsed.mistakes.length > 0) return parsed
   const [note] = parsed.notes
   const mistake = {
@@ -72,7 +76,7 @@ export function requireObjects(parsed: ParsedManifests, place: string): ParsedMa
     message: 'No Kubernetes object was found here',
     place,
     ...(note && { cause: `${note.place}: ${note.message}` }),
-    next: 'In a folder, manifests end in .yaml, .yml or .json. To remove an app, take it out of the inventory.',
+    next: `${hint} To remove an app, take it out of the inventory.`,
   }
   return { ...parsed, mistakes: [mistake] }
 }
