@@ -103,8 +103,11 @@ spec: { group: example.org, names: { kind: Pool }, versions: [{ name: v1 }] }`,
   })
 })
 
-test.runIf(needs('helm'))('a chart whose folder is Templates is told what Helm reads', async () => {
-  const chart = writeFolder({ 'Chart.yaml': chartFile('db'), 'Templates/all.yaml': configMap('a') })
-  const { mistakes } = await readChart({ chart, release: 'db' })
-  expect(mistakes).toMatchObject([{ next: expect.stringContaining('templates, in lower case') }])
-})
+test.runIf(needs('helm'))(
+  'the error for a chart with a folder Templates names the folder that Helm reads',
+  async () => {
+    const chart = writeFolder({ 'Chart.yaml': chartFile('db'), 'Templates/all.yaml': configMap('a') })
+    const { mistakes } = await readChart({ chart, release: 'db' })
+    expect(mistakes).toMatchObject([{ next: expect.stringContaining('templates, in lower case') }])
+  },
+)
