@@ -97,5 +97,6 @@ try {
     }
 } finally {
   table.print()
+  await table.save('kinds')
   await remove()
 }

@@ -9,7 +9,7 @@ import { randomBytes } from 'node:crypto'
 import { readdirSync } from 'node:fs'
 import { sh } from '../engine/shell/sh.ts'
 import { figure, say } from '../test/support/log.ts'
-import { median } from './results.ts'
+import { currentCommit, median, saveResults } from './results.ts'
 import { inSandbox, playSite, type Sandbox, siteOf } from './sandbox.ts'
 
 const rounds = 5
@@ -18,6 +18,11 @@ async function time(sandbox: Sandbox, project: string, command: readonly string[
   const { exit, output, seconds } = await sandbox.measure(project, ...command)
   assert.equal(exit, 0, output)
   return seconds
+}
+
+async function save(cell: string, title: string, times: Readonly<Record<string, readonly number[]>>): Promise<void> {
+  const samples = Object.entries(times).map(([name, all]) => [name, all.map(seconds => ({ seconds }))])
+  await saveResults({ cells: [{ cell, title, commit: currentCommit(), samples: Object.fromEntries(samples) }] })
 }
 
 async function commands(sandbox: Sandbox): Promise<void> {
@@ -35,6 +40,7 @@ async function commands(sandbox: Sandbox): Promise<void> {
   for (const run of ['first', 'converged'] as const) {
     const times = `${many[run].toFixed(2)} s against ${few[run].toFixed(2)} s`
     figure(`1,000 commands against 100, ${run} run, ${times}`, many[run] / few[run], { atMost: 12 }, 'times that')
+    await save(`role-commands-${run}`, `Commands, ${run} run`, { 100: [few[run]], 1000: [many[run]] })
   }
 }
 
@@ -65,7 +71,9 @@ async function folder(sandbox: Sandbox): Promise<void> {
   execFileSync('diff', ['-r', '/srv/andamio', '/srv/rsync'])
   const samples = []
   while (samples.length < rounds) samples.push(await round())
-  const [ours, peer] = [median(samples.map(({ ours }) => ours)), median(samples.map(({ peer }) => peer))]
+  const [andamio, byRsync] = [samples.map(({ ours }) => ours), samples.map(({ peer }) => peer)]
+  await save('role-folder', 'A converged folder of 10,000 files', { andamio, rsync: byRsync })
+  const [ours, peer] = [median(andamio), median(byRsync)]
   const times = `${ours.toFixed(2)} s against ${peer.toFixed(2)} s, medians of ${rounds}`
   say(`a role with one resource: ${median(samples.map(({ floor }) => floor)).toFixed(2)} s`)
   figure(`a converged folder of 10,000 files against rsync, ${times}`, ours / peer, { atMost: 1.5 }, 'times that')

@@ -1,5 +1,6 @@
 /** The table of a benchmark that runs each feature on a small and a tenfold input, beside a peer. */
 import { say } from '../test/support/log.ts'
+import { currentCommit, saveResults } from './results.ts'
 
 export interface Timing {
   readonly seconds: number
@@ -26,6 +27,21 @@ export class TenfoldTable {
       const growth = small && tenfold && (tenfold.seconds / small.seconds).toFixed(1)
       console.log(`| ${[row, small && describe(small), tenfold && describe(tenfold), growth].join(' | ')} |`)
     }
+  }
+
+  /** The samples of a row are those of the small and the tenfold input. A row with a failure is left out. */
+  async save(benchmark: string): Promise<void> {
+    const commit = currentCommit()
+    const cells = [...this.#rows]
+      .filter(([, timings]) => timings.every(({ seconds }) => !Number.isNaN(seconds)))
+      .map(([title, timings]) => {
+        const [andamio, peer] = [
+          timings.map(({ seconds }) => ({ seconds })),
+          timings.map(one => ({ seconds: one.peerSeconds })),
+        ]
+        return { cell: `${benchmark}: ${title}`, title, commit, samples: { andamio, peer } }
+      })
+    await saveResults({ cells })
   }
 }
 
