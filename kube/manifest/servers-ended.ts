@@ -27,7 +27,7 @@ const headStartSeconds = 60
 
 /** The kubelet gives the reason Unknown to a container that has ended with its node, at the time when it notices that. */
 const ownEndOf = (state: ContainerStatus['state']): readonly (string | undefined)[] =>
-  state?.terminated && state.terminated.reason !== 'Unknown' ? [state.terminated.finishedAt] : []
+  state?.terminated && !state.terminated.reason?.endsWith('Unknown') ? [state.terminated.finishedAt] : []
 
 const isFailing = ({ state }: ContainerStatus): boolean =>
   ownEndOf(state).length > 0 || /BackOff|Err/.test(state?.waiting?.reason ?? '')
