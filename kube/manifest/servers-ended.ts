@@ -54,9 +54,15 @@ export function hasForgottenServers(brokers: readonly Pod[], servers: readonly P
   return starts.length > 0 && servers.length > 0 && servers.every(isForgotten)
 }
 
+const listLive = async (
+  reader: Pick<ClusterReader, 'find'>,
+  workloads: readonly Declared[],
+): Promise<readonly AnyObject[]> =>
+  (await Promise.all(workloads.map(({ ref }) => reader.find(ref)))).flatMap(object => object ?? [])
+
 async function readIfForgotten(reader: ClusterReader, { called, callers }: Calls): Promise<boolean> {
   async function listPods(workloads: readonly Declared[]): Promise<readonly Pod[]> {
-    const live = (await Promise.all(workloads.map(({ ref }) => reader.find(ref)))).flatMap(object => object ?? [])
+    const live = await listLive(reader, workloads)
     return (await Promise.all(live.map(object => readPods(reader, object)))).flatMap(({ current }) => current)
   }
   return hasForgottenServers(...(await Promise.all([listPods(called), listPods(callers), readTime(reader)])))
@@ -116,11 +122,10 @@ function serversEnded(
         ...(loses.length > 0 && { loses }),
       })),
     async apply(on) {
-      const listLive = async (): Promise<readonly AnyObject[]> =>
-        (await Promise.all(callers.map(({ ref }) => on.find(ref)))).flatMap(object => object ?? [])
-      for (const object of await listLive()) await on.delete(refOf(object), object.metadata.uid, 'Foreground')
+      for (const object of await listLive(on, callers))
+        await on.delete(refOf(object), object.metadata.uid, 'Foreground')
       await on.until('the old servers to end, so that new ones register with their broker', limitSeconds, async () => {
-        const remaining = await listLive()
+        const remaining = await listLive(on, callers)
         return remaining.length === 0 || remaining.map(({ metadata }) => metadata.name).join(', ')
       })
     },
