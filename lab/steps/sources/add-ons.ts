@@ -66,11 +66,13 @@ export function listAddOnDownloads(run: Run): readonly AddOn[] {
   })
 }
 
+const hasBuiltFallback = ({ image }: AddOn): boolean => imageCacheOf('mirror').has(imageContext(image, 'linux/amd64'))
+
 /** A fallback that is built already stays while its release is unavailable. That is no change, also in a plan. */
 export async function keepBuiltFallbacks(run: Run): Promise<void> {
   for (const addOn of listAddOnDownloads(run)) {
     const { fallback } = addOn.release
-    if (!fallback || !imageCacheOf('mirror').has(imageContext(addOn.image, 'linux/amd64'))) continue
+    if (!fallback || !hasBuiltFallback(addOn)) continue
     const [origin] = await findOrigins([addOn], run.signal)
     if (!origin || 'files' in origin) continue
     giveUp(addOn, cacheFolder())
@@ -85,7 +87,7 @@ export async function keepBuiltFallbacks(run: Run): Promise<void> {
 /** A failure is worth a question only if it makes this machine build an image. */
 export async function provideAddOns(run: Run, options: BuildOptions): Promise<void> {
   const wanted = listAddOnDownloads(run)
-  const hasFallbacks = wanted.every(({ image }) => imageCacheOf('mirror').has(imageContext(image, 'linux/amd64')))
+  const hasFallbacks = wanted.every(hasBuiltFallback)
   await downloadAddOns(wanted, hasFallbacks ? { ...options, offerRetry: undefined } : options)
 }
 
