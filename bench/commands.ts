@@ -125,6 +125,6 @@ try {
   await compare('`checkpoint save`; `cp` of the disk', 'andamio checkpoint save --yes bench', copy)
 } finally {
   table.print()
-  await table.save('commands')
   await lab.end()
+  await table.save('commands')
 }

@@ -97,6 +97,6 @@ try {
     }
 } finally {
   table.print()
-  await table.save('kinds')
   await remove()
+  await table.save('kinds')
 }
