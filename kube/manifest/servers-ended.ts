@@ -2,57 +2,23 @@
 import type { Change, Loss } from '../../engine/report/events.ts'
 import { type AnyResource, absent, present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import { type AnyObject, type ContainerStatus, type Pod, refOf } from '../api/objects.ts'
+import { type AnyObject, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { brokerAnnotation, type Calls, findCalls } from './callers.ts'
 import type { Catalog, Declared } from './catalog.ts'
 import { readPods } from './diagnosis.ts'
+import { hasForgottenServers } from './forgotten-servers.ts'
 import { findTerminatingClaimLosses, podDataLosses } from './losses.ts'
 import { manifest } from './manifest.ts'
 import { storesOf } from './mounts.ts'
-import { startOf } from './pod-failures/certainty.ts'
-import { readTime, secondsOf } from './pod-failures/evidence.ts'
+import { readTime } from './pod-failures/evidence.ts'
 import { fieldAt } from './read/parsed.ts'
-import { stringsAt } from './references.ts'
-import { isServing } from './service-ports.ts'
 
 const limitSeconds = 300
 
 /** The Deployments that run, and whose broker is about to get new pods, or has forgotten them. */
 type Running = readonly { readonly id: string; readonly loses: readonly Loss[] }[]
-
-/** When a whole lab starts, a server may begin this much earlier than its broker, and wait for it. */
-const headStartSeconds = 60
-
-/** The kubelet gives the reason Unknown to a container that has ended with its node, at the time when it notices that. */
-const ownEndOf = (state: ContainerStatus['state']): readonly (string | undefined)[] =>
-  state?.terminated && !state.terminated.reason?.endsWith('Unknown') ? [state.terminated.finishedAt] : []
-
-const isFailing = ({ state }: ContainerStatus): boolean =>
-  ownEndOf(state).length > 0 || /BackOff|Err/.test(state?.waiting?.reason ?? '')
-
-/** A broker knows no server that has started before this time. One that is neither ready nor failing is about to start. */
-function memoryStartOf(broker: Pod, now: number): number | undefined {
-  const containers = broker.status.containerStatuses ?? []
-  if (containers.some(isFailing)) return undefined
-  const times = [
-    ...stringsAt(broker, 'metadata.creationTimestamp'),
-    ...containers.flatMap(one => ownEndOf(one.lastState)),
-  ]
-  return Math.max((isServing(broker) ? startOf(broker) : now) - headStartSeconds, ...times.map(secondsOf))
-}
-
-/**
- * Whether every server has registered with a process of the broker that no longer exists. Not while one is terminating:
- * on a lost node, its Deployment could not be deleted.
- */
-export function hasForgottenServers(brokers: readonly Pod[], servers: readonly Pod[], now: number): boolean {
-  const isLive = ({ metadata }: Pod): boolean => !metadata.deletionTimestamp
-  const starts = brokers.filter(isLive).flatMap(pod => memoryStartOf(pod, now) ?? [])
-  const isForgotten = (pod: Pod): boolean => isLive(pod) && isServing(pod) && startOf(pod) < Math.min(...starts)
-  return starts.length > 0 && servers.length > 0 && servers.every(isForgotten)
-}
 
 const listLive = async (
   reader: Pick<ClusterReader, 'find'>,

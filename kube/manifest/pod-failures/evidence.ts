@@ -38,6 +38,10 @@ export const settleSeconds = 10
 /** A container that ran for longer before it ended is not in a crash loop. */
 const shortRunSeconds = 60
 
+/** After a restart of the node, the kubelet gives this reason to the containers that ran before. */
+export const hasEndedWithNode = (ended: { readonly reason?: string } | undefined): boolean =>
+  ended?.reason?.endsWith('Unknown') ?? false
+
 /** Undefined if no container of the pod has crashed, or all have recovered. */
 export function findCrash(pod: Pod, now: number): Crash | undefined {
   const { metadata, spec, status } = pod
@@ -60,8 +64,7 @@ function crashOf(
   now: number,
 ): Crash | undefined {
   const ended = state.terminated ?? lastState?.terminated
-  // That is the reason after a restart of the node.
-  if (ended?.reason?.endsWith('Unknown') || (ended?.exitCode === 0 && !mustRun)) return undefined
+  if (hasEndedWithNode(ended) || (ended?.exitCode === 0 && !mustRun)) return undefined
   if (state.waiting ? !/^(CrashLoopBackOff|RunContainerError)$/.test(state.waiting.reason ?? '') : !ended)
     return undefined
   // A container that could not be started has the time 0.

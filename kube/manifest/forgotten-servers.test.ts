@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { hasForgottenServers } from './servers-ended.ts'
+import { hasForgottenServers } from './forgotten-servers.ts'
 import { at, crashed, podOf, running } from './testing/pods.ts'
 
 const rebooted = { state: { terminated: { exitCode: 255, reason: 'Unknown' } } }
