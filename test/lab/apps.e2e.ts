@@ -178,8 +178,9 @@ describe('loop', () => {
     await writeFile(join(folder, 'manual/server.js'), sourceOf('not deployed'))
     await timeEdit('loop', async () => {
       const result = await up(0, '--app', 'loop')
+      // The name that its image has in the manifests now leads to the new build.
       expect(
-        changedIds(result).filter(id => !id.includes('loop')),
+        changedIds(result).filter(id => !/loop| built-names /.test(id)),
         'changes of others',
       ).toEqual([])
       ;[builder] = result.events.flatMap(

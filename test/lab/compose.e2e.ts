@@ -76,8 +76,8 @@ step('init converts it, and copies no value of the env file', async () => {
 step(
   'after up, the address that it prints answers with what the job has stored',
   async () => {
-    const [address = 'no address'] = /http:\/\/[\d.]+:3\d{4}/.exec(await andamio('up', '--strict')) ?? []
-    expect(await (await fetch(address)).text()).toBe(`seeded ${token}`)
+    const [address = 'no address'] = /[\d.]+:3\d{4}(?= for default\/web )/.exec(await andamio('up', '--strict')) ?? []
+    expect(await (await fetch(`http://${address}`)).text()).toBe(`seeded ${token}`)
   },
   firstUp,
 )
