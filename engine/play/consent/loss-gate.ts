@@ -27,7 +27,7 @@ export interface ConsentPrompt {
   readonly next?: string
   /** For actions that must always be possible: a protected lab asks like any other. */
   readonly ignoresProtection?: boolean
-  /** For data that no backup holds: none is named or offered. */
+  /** For data that a backup may well lack: none is named or offered. */
   readonly ignoresBackups?: boolean
 }
 

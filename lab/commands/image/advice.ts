@@ -83,6 +83,6 @@ export function warnIfOlder(
 export function describeRemoval(name: string, users: readonly ImageUser[]): Loss {
   const [what, using] = [`the image ${shortenName(name)}`, formatUsers(users.filter(user => user.name === name))]
   return using
-    ? { what, detail: `which no backup has, and is in use by ${using}`, consent: 'yes' }
+    ? { what, detail: `which is in use by ${using}`, consent: 'yes' }
     : { what, consent: 'given' }
 }
