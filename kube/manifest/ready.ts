@@ -22,7 +22,7 @@ import {
 import { readGatewayStatus } from './gateway/status.ts'
 import { describeFailure, findFailure, isFaulty, type PodFailure, rankFailure } from './pod-failures/cause.ts'
 import type { Startup } from './pod-failures/certainty.ts'
-import { type Nodes, quoteEvidence, readTime } from './pod-failures/evidence.ts'
+import { findCrash, type Nodes, quoteEvidence, readTime } from './pod-failures/evidence.ts'
 import { findRefusal } from './pod-failures/refusal.ts'
 import { fieldAt } from './read/parsed.ts'
 import { isObserved, isPausedByHand, type Status, statusOf, waitsOnlyForSchedulableNodes } from './status.ts'
@@ -178,8 +178,9 @@ class Rollout {
   }
 
   async poll(): Promise<ConditionResult> {
-    const unready = (await readAll(this.#on, this.#objects)).filter(({ status }) => !status.ready)
-    if (unready.length === 0) return true
+    const all = await readAll(this.#on, this.#objects)
+    const unready = all.filter(({ status }) => !status.ready)
+    if (unready.length === 0) return this.#checkRecovery(all)
     this.#unready = unready[0]?.declared
     this.#checkRejections(unready)
     const failed = unready.find(({ status }) => status.failed)
@@ -196,6 +197,17 @@ class Rollout {
       .sort((one, other) => rankFailure(one) - rankFailure(other))
     await this.#checkFailures(this.#failures)
     return [...results.map(({ reason }) => reason), ...more].join(' | ')
+  }
+
+  /** A container without a readiness probe is ready for a moment between two crashes. */
+  async #checkRecovery(all: readonly Found[]): Promise<ConditionResult> {
+    const crashed = this.#failures.filter(found => found.evidence.crash && found.cause.isCurable && mayEndWait(found))
+    for (const { declared, live } of all) {
+      if (!live || !crashed.some(found => found.declared === declared)) continue
+      const [{ current }, now] = await Promise.all([readPods(this.#on, live), readTime(this.#on)])
+      if (current.some(pod => findCrash(pod, now))) return `${declared.id}: it has only just restarted`
+    }
+    return true
   }
 
   async #fail({ declared, status }: Found, live: AnyObject): Promise<never> {
