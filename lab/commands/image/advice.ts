@@ -82,7 +82,5 @@ export function warnIfOlder(
 /** Only the removal of an image that pods use needs consent. */
 export function describeRemoval(name: string, users: readonly ImageUser[]): Loss {
   const [what, using] = [`the image ${shortenName(name)}`, formatUsers(users.filter(user => user.name === name))]
-  return using
-    ? { what, detail: `which is in use by ${using}`, consent: 'yes' }
-    : { what, consent: 'given' }
+  return using ? { what, detail: `which is in use by ${using}`, consent: 'yes' } : { what, consent: 'given' }
 }
