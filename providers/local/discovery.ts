@@ -84,7 +84,8 @@ export async function recoverRecords(lab: string, layout: LabLayout): Promise<vo
   const { namespace, uplink } = await findNetworkObjects(lab)
   if (!isRoot() || (!namespace && !uplink)) return
   const [nic] = networkInterfaces()[labNames(lab).uplink] ?? []
-  writeRecord(layout.network, { subnet: nic?.cidr ?? 'unknown', addresses: {} })
+  // Only the uplink shows the subnet. The removal does not depend on it, but the record must parse.
+  writeRecord(layout.network, { subnet: nic?.cidr ?? '0.0.0.0/32', addresses: {} })
   for (const { name, pid } of await findRunningHosts(lab)) {
     const identity = await identify(pid)
     if (identity) writeFileAtomically(layout.host(name).process, JSON.stringify(identity))
