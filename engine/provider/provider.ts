@@ -93,6 +93,8 @@ export interface Provider {
   findNameConflict?(): Promise<Failure | undefined>
   /** CPU architecture of a host that may not exist yet, as `uname -m` or Go names it. Reads only. */
   architecture?(host: string): Promise<string | undefined>
+  /** The type that a host has or will get, which may be one of its `otherTypes`. Sends no request. */
+  instanceType?(host: string): string | undefined
   /** State of the inventory's hosts, and of those in `also`, which are no longer in the inventory. */
   find(also?: readonly string[]): Promise<ReadonlyMap<string, Found>>
   /** Drops what `find` has cached. */

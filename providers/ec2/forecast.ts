@@ -4,6 +4,7 @@ import type { Failure, UnsentNotice } from '../../engine/report/events.ts'
 import { describeAccount } from './account.ts'
 import { type CostForecast, describeNewSpending, describePrice, forecastCost, requireWithinBudget } from './cost.ts'
 import { resolveImage } from './image.ts'
+import { lastSeenInstance } from './instance.ts'
 import { type Ec2Lab, filterOwned } from './lab.ts'
 import type { HostSpec } from './launch.ts'
 import type { LabSpec } from './open-lab.ts'
@@ -74,10 +75,16 @@ export class Forecast {
     return describeNewSpending(this.#lab, this.#spec.selected)
   }
 
-  /** The cost of the whole lab, with the types that the account allows. */
+  /** The lab's hosts: one that exists has the type that it got, and a new one those that the account allows. */
+  get hosts(): readonly HostSpec[] {
+    return this.#spec.hosts.map(host => {
+      const existing = lastSeenInstance(this.#lab, host.name)
+      return existing ? { ...host, type: existing.type, otherTypes: [] } : dropIneligibleTypes(this.#lab, host)
+    })
+  }
+
   get cost(): CostForecast {
-    const eligible = this.#spec.hosts.map(host => dropIneligibleTypes(this.#lab, host))
-    return forecastCost(this.#spec.settings.region, eligible)
+    return forecastCost(this.#spec.settings.region, this.hosts)
   }
 
   #planWithoutAws(): readonly Failure[] {

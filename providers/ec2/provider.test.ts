@@ -214,3 +214,18 @@ test('what cannot work on EC2 is refused for a new lab, and only a warning for o
   expect(warnings).toEqual(['No MetalLB. Remove it.'])
   expect(await findBlockers({ type: null })).toContainEqual(unsupported)
 })
+
+test('a host that got one of its other types is named and priced as that type', async () => {
+  const size = { otherTypes: ['c7i-flex.large'] }
+  const describe = async (lab: Provider) => {
+    await lab.find()
+    return { type: lab.instanceType?.('cp'), price: lab.describeTerms?.().price }
+  }
+  const asked = await describe(provider({ type: null }, {}, { type: 'c7i-flex.large' }))
+  expect(await describe(provider({ type: 'c7i-flex.large' }, {}, size))).toEqual(asked)
+  expect(asked.type).toBe('c7i-flex.large')
+  expect(await describe(provider({ type: null }, {}, size))).toEqual({
+    type: 't3.medium',
+    price: expect.stringContaining('if only other types are available'),
+  })
+})

@@ -48,6 +48,7 @@ export function ec2Provider(context: ProviderContext, options: Ec2Options): Prov
       const existing = lastSeenInstance(lab, host)
       return existing ? architectureOf(existing.type) : labArchitecture(lab)
     },
+    instanceType: host => forecast.hosts.find(({ name }) => name === host)?.type,
     async find(also = []) {
       const [seen] = await Promise.all([account.instances.get(), account.groups.get()])
       const names = [...spec.hosts.map(({ name }) => name), ...also]

@@ -1,5 +1,5 @@
 // What a lab consists of, for the end of `up` and of its plan.
-import type { InventoryHost, LabHosts } from '../../../engine/inventory/lab.ts'
+import type { InventoryHost } from '../../../engine/inventory/lab.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { counted, formatNameRanges, gibibytes, truncateList } from '../../../engine/report/text.ts'
 import { sizeToBytes } from '../../../engine/state/layout.ts'
@@ -13,7 +13,7 @@ import { hasCluster } from '../../inventory/own-roles.ts'
 
 export function summarizeLab(run: Run): void {
   const { lab } = run
-  run.ending.summarize('hosts', describeHosts(lab))
+  run.ending.summarize('hosts', describeHosts(run))
   if (!hasCluster(lab)) return
   const view = run.view(pickControlPlane(run))
   // Without a pin, upstream gives a host the newest patch version.
@@ -36,16 +36,17 @@ export function summarizeLab(run: Run): void {
 }
 
 /** `cp (2 CPUs, 3 GiB), worker1-3 (each 1 CPU, 2 GiB)`. */
-function describeHosts({ hosts }: LabHosts): string {
-  const groups = [...new Set(hosts.map(describeSize))].map(size => {
-    const names = hosts.filter(host => describeSize(host) === size).map(({ name }) => name)
+function describeHosts({ lab, provider }: Run): string {
+  const hosts = lab.hosts.map(({ name, size }) => ({ name, size: describeSize(size, provider.instanceType?.(name)) }))
+  const groups = [...new Set(hosts.map(({ size }) => size))].map(size => {
+    const names = hosts.filter(host => host.size === size).map(({ name }) => name)
     const listed = truncateList(formatNameRanges(names).split(', '), 8).join(', ')
     return size === '' ? listed : `${listed} (${names.length > 1 ? 'each ' : ''}${size})`
   })
   return groups.join(', ')
 }
 
-const describeSize = ({ size: { type, cpus, memory } }: InventoryHost): string =>
+const describeSize = ({ cpus, memory }: InventoryHost['size'], type: string | undefined): string =>
   [type, typeof cpus === 'number' && counted(cpus, 'CPU'), typeof memory === 'string' && gibibytes(sizeToBytes(memory))]
     .filter(Boolean)
     .join(', ')
