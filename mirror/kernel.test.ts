@@ -30,6 +30,7 @@ test('names options that were dropped, changed or left on', () => {
 
 test('precompiled headers are used only for the tested kernel and compiler', () => {
   expect(isTestedWithPrecompiledHeaders('7.2.13\n', '12.2.0\n')).toBe(true)
+  expect(isTestedWithPrecompiledHeaders('7.2.13', '16.2.0')).toBe(true)
   expect(isTestedWithPrecompiledHeaders('7.20.1', '12.2.0')).toBe(false)
   expect(isTestedWithPrecompiledHeaders('7.2.13', '14.2.0')).toBe(false)
 })

@@ -93,7 +93,7 @@ export const kernel: MirrorStep = {
  * precompiled headers are used only with the Linux and gcc versions whose kernel has passed `npm run e2e -- kernel`.
  */
 export const isTestedWithPrecompiledHeaders = (linux: string, gcc: string): boolean =>
-  /^7\.2\./.test(linux) && /^12\./.test(gcc)
+  /^7\.2\./.test(linux) && /^(12|16)\./.test(gcc)
 
 async function canPrecompileHeaders(work: StepWork, tree: string): Promise<boolean> {
   const linux = await work.run('make', ['--silent', 'kernelversion'], { cwd: tree })
