@@ -1,7 +1,7 @@
 /**
  * Times each command on a small and a tenfold input, beside kubectl or beside a bare copy of the same bytes. The lab has
  * one host. Needs root, a built mirror and an idle machine; about a quarter of an hour.
- * npx tsx bench/commands.ts [PATTERN OF ROWS]
+ * node bench/commands.ts [PATTERN OF ROWS]
  */
 import assert from 'node:assert'
 import { randomBytes } from 'node:crypto'

@@ -1,7 +1,7 @@
 /**
  * Times a converged `up` of a lab with an app, beside another checkout's. That checkout builds a lab of one host, and
  * this one then takes it over. Needs root, a built mirror and an idle machine; under 5 minutes. Fails if the goal is missed.
- * npx tsx bench/converged-app.ts CHECKOUT [ROUNDS]
+ * node bench/converged-app.ts CHECKOUT [ROUNDS]
  */
 import assert from 'node:assert'
 import { join, resolve } from 'node:path'

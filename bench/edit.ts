@@ -2,8 +2,8 @@
  * Times the way from saving a file to the new response, under `up --watch` and under Tilt. The tools take turns on one
  * lab, with the same apps, buildah and registry. Needs root, Go, Tilt on the PATH (conda-forge has it), and an idle machine.
  *
- *   npx tsx bench/edit.ts             builds a lab, and removes it
- *   npx tsx bench/edit.ts FOLDER      adds a node and the apps to the small lab that a test has kept there, and leaves it
+ *   node bench/edit.ts             builds a lab, and removes it
+ *   node bench/edit.ts FOLDER      adds a node and the apps to the small lab that a test has kept there, and leaves it
  */
 import assert from 'node:assert'
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -2,7 +2,7 @@
  * Compares `kubectl get nodes` after `andamio env` with the bare program, which gets one kubeconfig file. The runs
  * alternate. Needs an idle machine with a running lab; under a minute.
  *
- *   eval "$(npx andamio env)" && npx tsx bench/env.ts
+ *   eval "$(npx andamio env)" && node bench/env.ts
  */
 import assert from 'node:assert'
 import { execFileSync } from 'node:child_process'

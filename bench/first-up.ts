@@ -93,7 +93,7 @@ async function buildKernel(): Promise<Outcome> {
 const emit = event => event.ended && console.log(JSON.stringify(event))
 await buildMirror({ cacheFolder: process.env.XDG_CACHE_HOME + '/andamio', emit, signal: new AbortController().signal }, [kernel])`
   const options = { cwd: checkout, env: { ...process.env, ...releaseEnv } }
-  const { stdout } = await promisify(execFile)('npx', ['tsx', '--input-type=module', '--eval', script], options)
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', script], options)
   return { isComplete: true, progress: JSON.parse(`[${stdout.trim().replaceAll('\n', ',')}]`) }
 }
 

@@ -1,7 +1,7 @@
 /**
  * The guide's "Build, upload, restart" with `prune`, for 1,000 and 10,000 files on a native host, beside the same steps
  * with `rsync --delete`. Needs root and rsync. Saves the runs, and fails if ten times the files take over 12 times as long.
- * npx tsx bench/folder.ts [ROUNDS]
+ * node bench/folder.ts [ROUNDS]
  */
 import assert from 'node:assert'
 import { execFile } from 'node:child_process'

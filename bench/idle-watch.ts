@@ -2,7 +2,7 @@
  * The CPU time of an idle `up --watch` over 50,000 files, until the end of a comparison of all files. It needs no lab:
  * the round fails without one, and the watch goes on. bench/edit.ts measures what following the pods adds.
  *
- *   npx tsx bench/idle-watch.ts
+ *   node bench/idle-watch.ts
  */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

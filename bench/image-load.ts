@@ -2,7 +2,7 @@
  * Compares `image load` of 1 GB with a copy to each node and `ctr images import`, on all nodes at once. Then changes the
  * image's last layer, and counts the bytes that the workers receive. Needs an idle machine on which `practice` runs.
  *
- *   eval "$(npx andamio env --inventory practice)" && npx tsx bench/image-load.ts
+ *   eval "$(npx andamio env --inventory practice)" && node bench/image-load.ts
  */
 import assert from 'node:assert'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'

@@ -2,7 +2,7 @@
  * Applies 4 and 40 resources of each kind to a native host, beside one bare ssh whose script does the same work without
  * looking first. Needs root and an idle machine; about three minutes. Kinds that need the host's kernel, a reboot, Docker
  * or PyPI are left out.
- * npx tsx bench/kinds.ts [PATTERN OF KINDS]
+ * node bench/kinds.ts [PATTERN OF KINDS]
  */
 import assert from 'node:assert'
 import { join } from 'node:path'

@@ -1,7 +1,7 @@
 /**
  * Gives the commands, under a cap of 1 GiB, an input past each size limit, and one of ten times the usual size.
  * Needs root, GNU time, docker-compose and an idle machine; about two minutes.
- * npx tsx bench/limits.ts [PATTERN OF INPUTS]
+ * node bench/limits.ts [PATTERN OF INPUTS]
  */
 import assert from 'node:assert'
 import { rmSync } from 'node:fs'

@@ -2,7 +2,7 @@
  * Compares andamio with `kubectl apply --server-side` on 500 objects (first and converged run), then times andamio on
  * 5,000. Writes the results to bench/results, and with their method to docs/performance.md. Needs root and the mirror's
  * programs.
- * npx tsx bench/manifests.ts [ROUNDS]
+ * node bench/manifests.ts [ROUNDS]
  */
 
 import { execFile } from 'node:child_process'

@@ -166,7 +166,7 @@ function renderKubectl(all: readonly Results[]): string | undefined {
   if (!run) return undefined
   const { title, samples } = run.main
   return `${title} takes ${formatTime(samples.andamio)}, and the bare program ${formatTime(samples.bare)}
-${formatSource('npx tsx bench/env.ts', run, roundsOf(run.main))}.`
+${formatSource('node bench/env.ts', run, roundsOf(run.main))}.`
 }
 
 function renderNodeMemory(all: readonly Results[]): string | undefined {
@@ -174,7 +174,7 @@ function renderNodeMemory(all: readonly Results[]): string | undefined {
   if (!results?.nodeMemory) return undefined
   const { uml, qemu } = results.nodeMemory
   return `An idle lab of one node occupies ${formatMemory(uml)} on User Mode Linux, and ${formatMemory(qemu)} on QEMU with an emulated CPU, without its code cache
-${formatSource('npx tsx bench/node-memory.ts', results)}.`
+${formatSource('node bench/node-memory.ts', results)}.`
 }
 
 function renderEdits(all: readonly Results[]): string | undefined {
@@ -183,7 +183,7 @@ function renderEdits(all: readonly Results[]): string | undefined {
   return `${formatComparison(run.cells, { '`up --watch`': ['andamio'], [`Tilt ${run.versions.tilt}`]: ['tilt'] })}
 
 From saving to the new response, on User Mode Linux, with the same buildah and registry. Tilt uses \`live_update\` for the first two
-${formatSource('npx tsx bench/edit.ts', run)}.`
+${formatSource('node bench/edit.ts', run)}.`
 }
 
 function renderIdleWatch(all: readonly Results[]): string | undefined {
@@ -191,7 +191,7 @@ function renderIdleWatch(all: readonly Results[]): string | undefined {
   const [sample] = run?.main.samples.andamio ?? []
   if (!run || !sample) return undefined
   const percent = (100 * (sample.cpuSeconds ?? 0)) / sample.seconds
-  return `${run.main.title} takes ${percent.toFixed(1)} % of a CPU ${formatSource('npx tsx bench/idle-watch.ts', run)}.`
+  return `${run.main.title} takes ${percent.toFixed(1)} % of a CPU ${formatSource('node bench/idle-watch.ts', run)}.`
 }
 
 function renderImageLoad(all: readonly Results[]): string | undefined {
@@ -199,7 +199,7 @@ function renderImageLoad(all: readonly Results[]): string | undefined {
   if (!run) return undefined
   const { title, samples } = run.main
   return `${title} takes ${formatTime(samples.andamio)}, and ${formatTime(samples.reload)} for a new last layer of 10 MB. A copy to each node with
-\`ctr images import\` takes ${formatTime(samples['by-hand'])} ${formatSource('npx tsx bench/image-load.ts', run)}.`
+\`ctr images import\` takes ${formatTime(samples['by-hand'])} ${formatSource('node bench/image-load.ts', run)}.`
 }
 
 function renderManifests(all: readonly Results[]): string | undefined {
@@ -213,7 +213,7 @@ function renderManifests(all: readonly Results[]): string | undefined {
   return `${formatComparison(run.cells, columns)}
 
 A real API server and etcd on loopback, without fsync or controllers
-${formatSource('npx tsx bench/manifests.ts', run, run.main.samples.andamio?.length)}.${formatOtherLoad(run)}
+${formatSource('node bench/manifests.ts', run, run.main.samples.andamio?.length)}.${formatOtherLoad(run)}
 kubectl's time includes its start. andamio's includes the search for objects to prune, but neither its start nor a login.`
 }
 
@@ -227,7 +227,7 @@ function renderFolders(all: readonly Results[]): string | undefined {
   return `${formatComparison(cells, { andamio: ['andamio'], '`rsync -a --delete`': ['rsync'] })}
 
 A build, an upload with pruning and a restart, with files of 2 KiB and one native host
-${formatSource('npx tsx bench/folder.ts', run, roundsOf(run.main))}.
+${formatSource('node bench/folder.ts', run, roundsOf(run.main))}.
 andamio hashes every file, and flushes those that it writes; rsync compares sizes and times.`
 }
 

@@ -1,7 +1,7 @@
 /**
  * Large roles over SSH on loopback: 1,000 commands against 100, and a converged folder of 10,000 files against an rsync
  * that compares checksums too. Needs root and rsync.
- * npx tsx bench/resources.ts [commands] [folder]
+ * node bench/resources.ts [commands] [folder]
  */
 import assert from 'node:assert'
 import { execFileSync } from 'node:child_process'

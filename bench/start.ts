@@ -2,7 +2,7 @@
  * Times two commands that need no lab, `--help` and `init` of the example assignment, beside those of another checkout.
  * The runs alternate. Needs an idle machine; about a minute.
  *
- *   npx tsx bench/start.ts CHECKOUT [ROUNDS]
+ *   node bench/start.ts CHECKOUT [ROUNDS]
  */
 import assert from 'node:assert'
 import { execFileSync } from 'node:child_process'

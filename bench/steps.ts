@@ -1,7 +1,7 @@
 /**
  * Time and round trips of a converged deployment, beside those of another checkout: a local build, commands of each
  * guard, a fetch and a wait, within `around` on two native hosts. Needs root. Saves the runs, and fails if a goal is missed.
- * npx tsx bench/steps.ts CHECKOUT [ROUNDS]
+ * node bench/steps.ts CHECKOUT [ROUNDS]
  */
 import { execFile } from 'node:child_process'
 import { join, resolve } from 'node:path'

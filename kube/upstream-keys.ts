@@ -132,7 +132,7 @@ interface KeyPart {
 function splitKey(key: string): readonly KeyPart[] {
   const bytes = Buffer.from(dearmour(key))
   const parts: KeyPart[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const { tag, end } = header(bytes, at)
     if (tag === signatureTag) parts.at(-1)?.signatures.push(bytes.subarray(at, end))
     else parts.push({ subject: bytes.subarray(at, end), signatures: [] })

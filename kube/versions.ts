@@ -33,7 +33,7 @@ export const versions = {
   coredns: { version: '1.14.2', supportEnds: '2027-06-28', dateFrom: 'ships with Kubernetes 1.36' },
   pause: { version: '3.10.2', supportEnds: '2027-06-28', dateFrom: 'ships with Kubernetes 1.36' },
   linux: { version: '7.2', reviewBy: '2027-04-30' },
-  node: { version: '24.16.0', supportEnds: '2028-04-30', dateFrom: 'nodejs.org/releases (LTS)' },
+  node: { version: '26.10.0', supportEnds: '2029-04-30', dateFrom: 'nodejs.org/releases (LTS)' },
   debian: { version: '12', supportEnds: '2028-06-30', dateFrom: 'debian.org/releases (LTS)' },
 } as const satisfies Record<string, Supported | Reviewed>
 

@@ -5,7 +5,6 @@ import { sha256 } from '../engine/resources/content.ts'
 import { quote } from '../engine/shell/quote.ts'
 import {
   findMirrorBaseImage,
-  goToolchain,
   type MirrorBaseImage,
   mirrorBaseImages,
   recipeFolder,
@@ -13,7 +12,6 @@ import {
 } from '../kube/images/base-images.ts'
 import { buildDockerfile } from '../kube/images/dockerfile-build.ts'
 import { removeStore } from '../kube/images/store.ts'
-import { versions } from '../kube/versions.ts'
 import { bootstrapDebian } from './debian-image.ts'
 import { compressLayer, configOf, type Layer, manifestOf, mediaType } from './images/image.ts'
 import { findMicromamba } from './micromamba.ts'
@@ -119,7 +117,7 @@ async function buildOnParent(
   await clear()
   for (const path of [context, scratch]) await mkdir(path)
   if (image.kind === 'node') await stageNode(image, context, work)
-  if (image.kind === 'golang') await stageGo(context, work)
+  if (image.kind === 'golang') await stageGo(image, context, work)
   if (image.kind === 'micromamba')
     await cp(await findMicromamba(work), join(context, 'micromamba'), { dereference: true })
   const file = join(recipeFolder(image), 'Dockerfile')
@@ -146,7 +144,7 @@ async function buildOnParent(
  * Debian's.
  */
 async function stageNode(image: MirrorBaseImage, context: string, work: StepWork): Promise<void> {
-  const { version } = versions.node
+  const version = image.args.NODE_VERSION
   const local = join(context, 'local')
   const prefix = join(local, 'lib/nodejs')
   const packages = join(work.scratch, 'packages')
@@ -171,9 +169,10 @@ async function stageNode(image: MirrorBaseImage, context: string, work: StepWork
 /**
  * Copies the toolchain to `go`: this machine's if it has the same version, or else the one that Go itself downloads.
  */
-async function stageGo(context: string, work: StepWork): Promise<void> {
-  work.progress(`fetching Go ${goToolchain}`)
-  const env = { GOTOOLCHAIN: `go${goToolchain}`, GOFLAGS: '' }
+async function stageGo(image: MirrorBaseImage, context: string, work: StepWork): Promise<void> {
+  const version = image.args.GOLANG_VERSION
+  work.progress(`fetching Go ${version}`)
+  const env = { GOTOOLCHAIN: `go${version}`, GOFLAGS: '' }
   const root = (await work.run('go', ['env', 'GOROOT'], { env })).trim()
   // Distributions put symlinks to other folders into GOROOT.
   await work.run('cp', ['--recursive', '--dereference', '--no-preserve=ownership', root, join(context, 'go')])

@@ -133,6 +133,6 @@ async function packageNames(folder: string): Promise<string[]> {
 /** Names and contents of all files in the folder, in a fixed order. */
 async function filesOf(path: string): Promise<(readonly [string, string])[]> {
   const entries = await readdir(path, { withFileTypes: true, recursive: true })
-  const paths = entries.filter(entry => entry.isFile()).map(entry => join(entry.parentPath ?? entry.path, entry.name))
+  const paths = entries.filter(entry => entry.isFile()).map(entry => join(entry.parentPath, entry.name))
   return Promise.all(paths.sort().map(async file => [file.slice(path.length), await readFile(file, 'utf8')] as const))
 }

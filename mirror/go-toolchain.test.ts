@@ -52,8 +52,8 @@ function fetchFrom(suites: Readonly<Record<string, DebianSuite>>) {
 const versionWith = (env: NodeJS.ProcessEnv) => execFileSync('go', { env, encoding: 'utf8' }).trim()
 
 test('compares the patch version too', () => {
-  const accepted = ['go1.26.8', 'go1.26.12', 'go1.26.8 X:nodwarf5', 'go1.27rc1', 'go2.0']
-  expect([...accepted, 'go1.26', 'go1.26.7', 'go1.26rc2', 'go1.9.9', 'devel', ''].filter(isNewEnough)).toEqual(accepted)
+  const accepted = ['go1.27.0', 'go1.27.12', 'go1.27.5 X:nodwarf5', 'go1.28rc1', 'go2.0']
+  expect([...accepted, 'go1.26.12', 'go1.27rc2', 'go1.9.9', 'devel', ''].filter(isNewEnough)).toEqual(accepted)
 })
 
 test('no module of the mirror or of an image asks for a newer Go', () => {
@@ -76,14 +76,14 @@ test('only Go programs and the base image golang use Go, and no key depends on i
 test('takes the installed Go if it is new enough, and else the one in the cache', async () => {
   install('go1.26.3')
   expect(await findGo(cache)).toBeUndefined()
-  const fetched = await fetchFrom({ 'stable-backports': suiteWith('1.27.1', '1.25.9', '1.26.12') })
-  expect(versionWith(fetched)).toBe('go1.26.12')
+  const fetched = await fetchFrom({ 'stable-backports': suiteWith('1.28.1', '1.26.9', '1.27.12') })
+  expect(versionWith(fetched)).toBe('go1.27.12')
   expect(await findGo(cache)).toEqual(fetched)
-  install('go1.26.8')
+  install('go1.27.0')
   expect(await findGo(cache)).toEqual({})
 })
 
-test('skips a suite that cannot be read, and a patch that is too old', async () => {
+test('skips a suite that cannot be read, and one whose Go is too old', async () => {
   expect(versionWith(await fetchFrom({ testing: suiteWith('1.26.7'), sid: suiteWith('1.27.1') }))).toBe('go1.27.1')
 })
 

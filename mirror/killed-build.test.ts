@@ -35,7 +35,7 @@ test('after kill -9, the next run waits for remaining processes, then builds', a
     const step = { name: 'sample', needs: [], debianPackages: [], coldSeconds: 1, inputs: async () => ['1'], summary: '',
       build: work => work.run('sh', ['-c', ${JSON.stringify(compiler)}, 'sh', ${JSON.stringify(cache)}]) }
     await buildStep(step, { cacheFolder: ${JSON.stringify(cache)}, emit: () => {}, signal: new AbortController().signal })`
-  const build = spawn(process.execPath, ['--import=tsx', '--input-type=module', '--eval', program], {
+  const build = spawn(process.execPath, ['--input-type=module', '--eval', program], {
     stdio: 'inherit',
   })
   await vi.waitUntil(() => readFile(join(cache, 'begun'), 'utf8').catch(() => ''), 60_000)

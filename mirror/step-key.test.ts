@@ -1,5 +1,5 @@
 import { mkdir } from 'node:fs/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { hashOf } from '../engine/state/hash.ts'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
@@ -25,11 +25,11 @@ test('keys include all direct and indirect needs', async () => {
   expect(await keyOf(chain('2'), cache)).not.toBe(await keyOf(chain('1'), cache))
 })
 
-test('different lists with the same joined text have different hashes', () => {
+test('different lists with the same joined text have different hashes', async () => {
   expect(hashOf(['ab', 'c'])).not.toBe(hashOf(['a', 'bc']))
   expect(hashOf(['1:a'])).not.toBe(hashOf(['a']))
   const lists = fc.array(fc.string({ maxLength: 4 }), { maxLength: 4 })
-  fc.assert(
+  await fc.assert(
     fc.property(lists, lists, (a, b) => (JSON.stringify(a) === JSON.stringify(b)) === (hashOf(a) === hashOf(b))),
     { numRuns: 2000 },
   )

@@ -22,12 +22,11 @@ const asNobody = process.getuid?.() === 0 ? ['/usr/bin/unshare', '--user', '--']
 
 const home = useSharedFolder()
 
-/** Fails if a TypeScript loader is registered: on Node 20, that would take most of the time of `--help`. */
+/** Fails if TypeScript is loaded: that would take most of the time of `--help`. */
 const noLoader = {
   NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(
-    `import module from 'node:module'
-     module.register = () => { throw new Error('a loader is registered') }
-     module.syncBuiltinESMExports()`,
+    `import { registerHooks } from 'node:module'
+     registerHooks({ load: (url, context, next) => { if (url.endsWith('.ts')) throw new Error(url); return next(url, context) } })`,
   )}`,
 }
 

@@ -66,7 +66,7 @@ async function writeBackup(checkout: string, out: string): Promise<void> {
       JSON.stringify({ lab: 'own', provider: 'static', static: { sshConfig }, hosts: groups, vars }),
     )
     const createCa = `import('./engine/pki/authority.ts').then(({ openCa }) => openCa('${folder}/state/andamio/own', 'own'))`
-    execFileSync(process.execPath, ['--import=tsx', '--eval', createCa], { cwd: checkout })
+    execFileSync(process.execPath, ['--eval', createCa], { cwd: checkout })
     await runIn(folder, [join(checkout, 'playbooks/backup.mjs'), '-i', 'lab.yaml', '--out', 'own.tar.age'], 0)
     write(join(out, 'backup.tar.age'), readFileSync(join(folder, 'own.tar.age')))
     write(join(out, 'backup-key.txt'), readFileSync(join(folder, 'config/andamio/backup.key')))
@@ -82,6 +82,6 @@ async function writeResults(checkout: string, out: string): Promise<void> {
   const shipped = readdirSync(join(checkout, 'rubrics')).filter(file => file.endsWith('.yaml'))
   for (const rubric of [beside('shop.yaml'), ...shipped.map(file => join(checkout, 'rubrics', file))])
     cpSync(rubric, join(out, 'rubrics', basename(rubric)))
-  const grade = [process.execPath, '--import=tsx', beside('grade-samples.ts'), checkout, out]
+  const grade = [process.execPath, beside('grade-samples.ts'), checkout, out]
   execFileSync('env', [...(await prepareIsolation()), ...grade], { stdio: 'inherit' })
 }

@@ -26,7 +26,7 @@ export function readSurface(checkout: string): Surface {
   const checks = readCheckSources(checkout).match(/(?<=')(S\d|CIS)-[\w-]*\w(?=')|(?<=id: ')site-[\w-]+/g)
   return {
     programs: Object.fromEntries([client, ...files].map(file => [file, parseHelp(runNode(file, '--help'))])),
-    ...JSON.parse(runNode('--import=tsx', '--input-type=module', '--eval', printVocabulary)),
+    ...JSON.parse(runNode('--input-type=module', '--eval', printVocabulary)),
     errors: readErrorCodes(checkout),
     commands,
     exports: JSON.parse(runNode('-e', "import('andamio').then(all => console.log(JSON.stringify(Object.keys(all))))")),

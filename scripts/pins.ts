@@ -1,6 +1,6 @@
 // Lists the pinned programs that have a later version, or writes one. For maintainers; needs Go and its module proxy.
-//   npx tsx scripts/pins.ts
-//   npx tsx scripts/pins.ts runc 1.5.3
+//   node scripts/pins.ts
+//   node scripts/pins.ts runc 1.5.3
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -149,7 +149,7 @@ const [name, version = ''] = process.argv.slice(2)
 try {
   if (name === undefined) listOutdated()
   else if (isProgram(name) && isVersion(version)) await bump(name, version)
-  else throw new Error(`Usage: npx tsx scripts/pins.ts [${Object.keys(programs).join('|')} X.Y.Z]`)
+  else throw new Error(`Usage: node scripts/pins.ts [${Object.keys(programs).join('|')} X.Y.Z]`)
 } catch (error) {
   console.error((error as Error).message)
   process.exitCode = 1

@@ -1,12 +1,12 @@
 /**
  * Writes lab/apps/check/schemas from api/openapi-spec/swagger.json of Kubernetes (Apache-2.0), for each minor of
  * kube/versions.ts: the names and types of the fields of stable kinds. Needs Go, which downloads the module.
- * npx tsx scripts/schemas.ts
+ * node scripts/schemas.ts
  */
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Schema } from '@cfworker/json-schema'
+import type { SchemaObject as Schema } from '@cfworker/json-schema'
 import { kubernetesMinors } from '../kube/versions.ts'
 import { type Definitions, schemaFile } from '../lab/apps/check/schemas.ts'
 

@@ -4,7 +4,6 @@
 import '../engine/process/node-version.mjs'
 import { argumentsAfter } from '../engine/play/arguments/read-arguments.mjs'
 
-if (!Reflect.get(process.features, 'typescript')) (await import('tsx/esm/api')).register()
 const { transcriptProgram } = await import('./transcript-program.ts')
 
 process.exitCode = await transcriptProgram(argumentsAfter('transcript.mjs'))

@@ -19,7 +19,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       # If the runner itself is lost, the hosts expire. That leaves the disks of stopped hosts, and the storage host's.
       - run: yq '.ec2.hours = 2' inventory/ec2.yaml >ec2.yaml

@@ -25,7 +25,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       - if: matrix.inventory == 'docker'
         run: npx andamio smoke --inventory docker --yes --out smoke.md

@@ -12,10 +12,6 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 40
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 24, 26]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -23,6 +19,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
       - run: npm ci
       - run: npm test

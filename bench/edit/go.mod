@@ -1,3 +1,3 @@
 module andamio/bench/edit
 
-go 1.25
+go 1.27.0

@@ -23,7 +23,7 @@ const environment = (testbed: Testbed, { bin }: PeersEnvironment): NodeJS.Proces
   XDG_STATE_HOME: join(testbed.folder, 'state'),
   // Otherwise npx asks its registry for a newer npm, because the home folder is new.
   npm_config_update_notifier: 'false',
-  // No tool uses TLS here. With this variable, every start of Node 20 first parses all its root certificates.
+  // No tool uses TLS here. With this variable, Node parses certificates at every start.
   NODE_EXTRA_CA_CERTS: undefined,
 })
 

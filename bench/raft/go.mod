@@ -1,6 +1,6 @@
 module andamio/bench/raft
 
-go 1.26
+go 1.27.0
 
 require (
 	andamio/raft v0.0.0
@@ -26,7 +26,7 @@ require (
 	github.com/hashicorp/raft-boltdb/v2 v2.2.2 // indirect
 	github.com/mattn/go-colorable v0.1.12 // indirect
 	github.com/mattn/go-isatty v0.0.14 // indirect
-	go.etcd.io/bbolt v1.3.6 // indirect
+	go.etcd.io/bbolt v1.5.1 // indirect
 	go.etcd.io/etcd/api/v3 v3.6.8 // indirect
 	go.etcd.io/etcd/client/pkg/v3 v3.6.8 // indirect
 	go.uber.org/multierr v1.11.0 // indirect

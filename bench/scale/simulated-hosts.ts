@@ -38,7 +38,7 @@ export async function simulateHosts(
 ): Promise<SimulatedHosts> {
   const { hostKey, userKey, identity } = makeKeys(folder)
   const children = Array.from({ length: Math.min(processes, count) }, () =>
-    fork(fileURLToPath(new URL('./host-process.ts', import.meta.url)), { execArgv: ['--import', 'tsx'] }),
+    fork(fileURLToPath(new URL('./host-process.ts', import.meta.url))),
   )
   const parts = children.map(async (child, index) => {
     const hostCount = Math.ceil((count - index) / children.length)

@@ -1,5 +1,4 @@
-import { Header } from 'tar/header'
-import { Pax } from 'tar/pax'
+import { Header, Pax } from 'tar'
 
 /** One file or folder of an archive. */
 export interface TarEntry {
@@ -15,7 +14,7 @@ export interface TarEntry {
 
 const block = 512
 
-/** Creates an archive in memory: its content is secret and small, and node-tar's `create` reads only from disk. */
+/** Creates a small archive in memory. */
 export function tar(entries: readonly TarEntry[], mtime = new Date()): Buffer {
   const parts = entries.flatMap(({ path, mode, uid = 0, gid = 0, content = '' }) => {
     const [head, body] = [Buffer.alloc(block), Buffer.from(content)]

@@ -82,7 +82,7 @@ export async function downloadFile(
   }
   const retrying = { retries: limits.attempts - 1, minTimeout: 2000 * limits.pauseSeconds, signal, shouldRetry }
   try {
-    for (let isComplete = false; !isComplete; ) isComplete = await pRetry(attempt, retrying)
+    for (let isComplete = false; !isComplete;) isComplete = await pRetry(attempt, retrying)
     report({ ended: 'ok' })
   } catch (error) {
     report({ ended: 'failed' })

@@ -92,8 +92,6 @@ export function firstLine(text: string, length = 120): string {
 /** A signal that aborts with `signal`, or with a TimeoutError after this time. */
 export function withTimeout(signal: AbortSignal | undefined, milliseconds: number): AbortSignal {
   const timeout = AbortSignal.timeout(milliseconds)
-  // AbortSignal.any refers to its sources weakly: Node 20 garbage-collects a timeout signal without a listener.
-  timeout.addEventListener('abort', () => undefined)
   return signal ? AbortSignal.any([signal, timeout]) : timeout
 }
 

@@ -72,7 +72,7 @@ async function request<T>(url: string, signal: AbortSignal, options: HttpOptions
   const attempt = async (number: number): Promise<T> => {
     const { stalled, onProgress, stop } = watchProgress()
     try {
-      const response = await send(url, anyOf(signal, stalled), options, onProgress)
+      const response = await send(url, AbortSignal.any([signal, stalled]), options, onProgress)
       answeredOrigins.add(origin)
       if (!isRetryableStatus(response.statusCode) || !mayRetry(number)) return await read(response, onProgress)
       response.destroy()
@@ -120,11 +120,6 @@ function watchProgress(): { readonly stalled: AbortSignal; onProgress(): void; s
   return { stalled: stalled.signal, onProgress: () => idle.refresh(), stop: () => [idle, limit].forEach(clearTimeout) }
 }
 
-/** Keeps its sources alive: `AbortSignal.any` refers to them weakly, and Node 20 would collect a caller's timeout. */
-function anyOf(signal: AbortSignal, other: AbortSignal): AbortSignal {
-  return Object.assign(AbortSignal.any([signal, other]), { sources: [signal, other] })
-}
-
 const lookups = new Map<string, Promise<LookupAddress[]>>()
 
 /** Node resolves two names at a time, so requests to one server share their lookup. */
@@ -139,8 +134,8 @@ const lookup: LookupFunction = (hostname, options, done) => {
 }
 
 /**
- * Sends a request through this machine's proxy, and follows redirects. Node 20's `fetch` ignores proxies, and compiling
- * its WebAssembly parser raises the peak memory of a run by about 40 MB.
+ * Sends a request through this machine's proxy, and follows redirects. It avoids `fetch`, whose
+ * WebAssembly parser raises the peak memory of a run by about 40 MB.
  */
 async function send(
   url: string,

@@ -224,7 +224,7 @@ function namePattern(glob: string, place: string): RegExp {
     (_, escaped?: string, not?: string, set?: string, wildcard?: string, other?: string) => {
       if (set !== undefined) return `[${not ? '^' : ''}${set.replace(/\[:([a-z]+):\]|\\?(.)/gs, inSet)}]`
       if (wildcard !== undefined) return wildcard === '*' ? '.*' : '.'
-      return (escaped ?? other ?? '').replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
+      return RegExp.escape(escaped ?? other ?? '')
     },
   )
   try {

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it, vi } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
 import { useSharedFolder } from '../testing/scratch.ts'
@@ -71,13 +71,13 @@ const block = fc.tuple(
 )
 const text = fc.array(block, { maxLength: 5 }).map(blocks => blocks.flatMap(([head, lines]) => [head, ...lines]))
 
-it('reads a file as ssh does', () => {
+it('reads a file as ssh does', async () => {
   const property = fc.property(text, text, host, (main, included, name) => {
     const more = write(included.join('\n').replaceAll('Include %more%', ''), 'more')
     for (const [keyword, ours, theirs] of bothOf(main.join('\n').replaceAll('%more%', more), name))
       expect([keyword, ours]).toEqual([keyword, theirs])
   })
-  fc.assert(property, { numRuns: 60 })
+  await fc.assert(property, { numRuns: 60 })
 })
 
 const fileNames = ['a', 'b1', 'b2', 'c-d', '10-x.conf', '2y.conf', '.hidden', 'Z', 'x y', 'q*', 'é', 'a]b']
@@ -86,7 +86,7 @@ const piece = fc.constantFrom(
   ...['[]a]', '[', '\\*', '.', 'Z', '[]-b]', '{a,b1}'],
 )
 
-it('includes the files that ssh includes, in its order', () => {
+it('includes the files that ssh includes, in its order', async () => {
   const confs = join(folder, 'conf.d')
   mkdirSync(join(confs, 'folder'), { recursive: true })
   for (const name of fileNames) writeFileSync(join(confs, name), `IdentityFile "/${name}"\n`)
@@ -95,7 +95,7 @@ it('includes the files that ssh includes, in its order', () => {
     const ours = new SshConfig(file).valuesFor('web', { fallback: 'root' }).get('identityfile')
     expect(ours?.map(({ words }) => words[0])).toEqual(askSsh(file, 'web').get('identityfile'))
   })
-  fc.assert(property, { numRuns: 150 })
+  await fc.assert(property, { numRuns: 150 })
 })
 
 it('makes a second pass even if the request is in a file that a block for other hosts includes', () => {

@@ -132,7 +132,7 @@ class SshConnection implements Connection {
   async #start(command: string, options: ExecOptions): Promise<Started> {
     const { timeoutSeconds } = options
     const deadline = performance.now() + timeoutSeconds * 1000
-    for (let idleRefusals = 0; ; ) {
+    for (let idleRefusals = 0; ;) {
       const left = deadline - performance.now()
       if (left <= 0) throw commandTimeout({ host: this.host, command, stderr: '' }, timeoutSeconds)
       try {

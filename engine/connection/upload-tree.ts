@@ -1,8 +1,7 @@
 /** Uploads the files, directories and links of a folder in one round trip, with a few processes on the host. */
 import { createHash } from 'node:crypto'
 import { dirname } from 'node:path/posix'
-import { Header, type HeaderData } from 'tar/header'
-import { Pax } from 'tar/pax'
+import { Header, type HeaderData, Pax } from 'tar'
 import { quote } from '../shell/quote.ts'
 import { sh } from '../shell/sh.ts'
 import {

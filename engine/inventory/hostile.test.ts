@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import { Lexer } from 'yaml'
 import { anyCharacter } from '../shell/testing/any-character.ts'
@@ -93,7 +93,7 @@ describe('a hostile inventory', () => {
         }),
     )
     let refused = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(mutation, { minLength: 1, maxLength: 4 }), mutations => {
         const mutated = [...lines]
         for (const mutate of mutations) mutate(mutated)

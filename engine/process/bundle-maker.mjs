@@ -36,7 +36,7 @@ async function make({ entries, alias = {} }, cache, out) {
     format: 'cjs',
     supported: { 'dynamic-import': false },
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     // Keep names for stack traces, and keep lines short, because Node prints the line of an uncaught error.
     minifyWhitespace: true,
     lineLimit: 200,

@@ -85,7 +85,7 @@ export async function load(bundle, entry) {
     if (!scripts.has(bundle)) scripts.set(bundle, runScript(bundle))
     return scripts.get(bundle)?.[entry]?.()
   }
-  if (installed || !Reflect.get(process.features, 'typescript')) (await import('tsx/esm/api')).register()
+  if (installed || !process.features.typescript) (await import('tsx/esm/api')).register()
   return import(pathToFileURL(join(root, entry)).href)
 }
 

@@ -4,10 +4,8 @@ import { readFileSync, writeSync } from 'node:fs'
 
 const { engines } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
 const needed = engines.node.replace('>=', '')
-const [major = 0, minor = 0] = process.versions.node.split('.').map(Number)
-const [neededMajor, neededMinor = 0] = needed.split('.').map(Number)
 
-if (major < neededMajor || (major === neededMajor && minor < neededMinor)) {
+if (Number.parseInt(process.versions.node, 10) < Number(needed)) {
   const lines = [
     `error   andamio needs Node ${needed} or newer, and this is Node ${process.versions.node}`,
     `place   ${process.execPath}`,

@@ -9,7 +9,7 @@ it('is that of this process, not of the one that started it', () => {
     const held = Buffer.alloc(400e6, 1)
     const { stdout } = spawnSync(process.execPath, [...process.execArgv, '--input-type=module', '-e', ${JSON.stringify(child)}])
     console.log(Number(stdout), held.length)`
-  const { stdout, stderr } = spawnSync(process.execPath, ['--import', 'tsx', '--input-type=module', '-e', large], {
+  const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', large], {
     encoding: 'utf8',
   })
   const [peak = 0] = stdout.split(' ').map(Number)

@@ -21,7 +21,7 @@ process.stdout.write(JSON.stringify([await measureStartup(), await measureStartu
 const asNpx = (name: string): string => `
 process.title = ${JSON.stringify(name)}
 const { spawnSync } = await import('node:child_process')
-const args = [process.execPath, '--import', 'tsx', '--input-type=module', '--eval', ${JSON.stringify(program)}]
+const args = [process.execPath, '--input-type=module', '--eval', ${JSON.stringify(program)}]
 spawnSync('sh', ['-c', '"$@"; exit $?', 'sh', ...args], { stdio: 'inherit' })
 `
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { styleOf } from './layout.ts'
 import { Screen } from './samples/screen.ts'
@@ -114,8 +114,8 @@ describe('with any permanent and live lines', () => {
     return { text: screen.text, stays: Array.from({ length: count }, (_, i) => `stays ${i} stays`) }
   }
 
-  it('only the permanent lines stay', () => {
-    fc.assert(
+  it('only the permanent lines stay', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), steps => {
         const { text, stays } = play(steps, false)
         expect(text).toBe(stays.join('\n'))
@@ -124,8 +124,8 @@ describe('with any permanent and live lines', () => {
   })
 
   // Live lines that no longer fit may partly stay, too.
-  it('the permanent lines stay, however often the terminal changes its size', () => {
-    fc.assert(
+  it('the permanent lines stay, however often the terminal changes its size', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 20 }), steps => {
         const { text, stays } = play(steps, true)
         expect(text.replaceAll(/\n/g, '').match(/stays \d+ stays/g) ?? []).toEqual(stays)

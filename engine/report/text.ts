@@ -159,7 +159,7 @@ export const labelLab = (name: string): string => (name === 'lab' ? 'lab "lab"' 
 /** Replaces a host's own name by `<host>` where it is a word, so that texts of several hosts can be compared. */
 export function maskHostName(text: string, host: string): string {
   if (!text.includes(host)) return text
-  const name = host.replace(/[.*+?^${}()|[\]\\]/g, '\\$&')
+  const name = RegExp.escape(host)
   return text.replace(new RegExp(`(?<![\\w.-])${name}(?![\\w.-])`, 'g'), '<host>')
 }
 

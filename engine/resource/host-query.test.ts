@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { quote } from '../shell/quote.ts'
 import { anyCharacter } from '../shell/testing/any-character.ts'
@@ -31,8 +31,8 @@ describe.each(['dash', 'bash'])('a batch in %s', shell => {
     expect(answers[1]?.stdout).toBe('[]')
   })
 
-  it('frames any output, counted in bytes', () => {
-    fc.assert(
+  it('frames any output, counted in bytes', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.string({ unit: anyCharacter }), { minLength: 1, maxLength: 20 }), texts => {
         const clean = texts.map(text => text.replaceAll('\0', '').replace(/\n+$/, ''))
         const answers = run(

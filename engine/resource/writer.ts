@@ -197,7 +197,7 @@ export class HostWriterOverSsh implements HostWriter {
   async #guarded<R extends ExecResult>(attempt: (guard: string) => Promise<R>): Promise<R> {
     const { permission } = this.#parts
     const began = performance.now()
-    for (let lateAttempts = 0; ; ) {
+    for (let lateAttempts = 0; ;) {
       const result = await attempt(await this.#guard())
       const refusal = result.code === 0 ? undefined : readRefusal(result.stderr)
       if (!refusal) return result

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { suiteNeeds } from '../testing/needs.ts'
 import { compareVersions } from './dpkg-probe.ts'
@@ -11,8 +11,8 @@ const upstream = fc.array(piece, { maxLength: 6 }).map(pieces => `1${pieces.join
 const version = fc.tuple(fc.constantFrom('', '0:', '1:'), upstream, fc.constantFrom('', '-1', '-1.1', '-2~b1'))
 const pairs = fc.array(fc.tuple(version, version), { minLength: 200, maxLength: 200 })
 
-test('versions compare as dpkg itself compares them', () => {
-  const [all = []] = fc.sample(pairs, 1)
+test('versions compare as dpkg itself compares them', async () => {
+  const [all = []] = await fc.sample(pairs, { numRuns: 1 })
   const versions = all.map(([one, other]) => [one.join(''), other.join('')] as const)
   const script = versions.map(
     ([one, other]) =>

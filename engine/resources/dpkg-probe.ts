@@ -202,7 +202,7 @@ function findRemovedPackages(replaces: readonly string[], table: readonly Instal
     (!versioned && replaces.includes(name)) || table.some(one => !removed.has(one) && has(one, name))
   const isBroken = (alternatives: readonly Relation[]): boolean =>
     alternatives.some(({ name }) => [...removed].some(one => has(one, name))) && !alternatives.some(isMet)
-  for (let before = -1; before < removed.size; ) {
+  for (let before = -1; before < removed.size;) {
     before = removed.size
     for (const one of table) if (one.needs.some(isBroken)) removed.add(one)
   }

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { beforeAll, expect, test } from 'vitest'
 import { AndamioError } from '../errors.ts'
 import { convergeList } from '../resource/converge.ts'
@@ -92,7 +92,7 @@ beforeAll(async () => {
 
 test('for random states, check mode predicts exactly what the run then does, and nothing differs afterwards', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(damage, { maxLength: 6 }), async damages => {
+    fc.property(fc.array(damage, { maxLength: 6 }), async damages => {
       // Changes to something that an earlier change has removed are skipped.
       await root().sh(damages.map(one => `(${one}) >/dev/null 2>&1 || :`).join('\n'))
       const foreseen = await account(true)

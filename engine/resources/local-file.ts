@@ -63,7 +63,7 @@ class LocalFile implements LocalSource {
     let descriptor: number | undefined
     try {
       descriptor = openSync(this.#path, 'r')
-      for (let left = this.size; left > 0; ) {
+      for (let left = this.size; left > 0;) {
         const buffer = Buffer.allocUnsafe(Math.min(left, sendBytes))
         const chunk = buffer.subarray(0, readSync(descriptor, buffer))
         if (chunk.length === 0) break

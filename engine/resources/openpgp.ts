@@ -9,7 +9,7 @@ import { createHash } from 'node:crypto'
 export function fingerprints(keyring: string | Uint8Array): readonly string[] {
   const packets = typeof keyring === 'string' ? dearmour(keyring) : keyring
   const found: string[] = []
-  for (let at = 0; at < packets.length; ) {
+  for (let at = 0; at < packets.length;) {
     const { tag, start, end } = header(packets, at)
     if (tag === publicKey) found.push(fingerprint(packets.subarray(start, end)))
     at = end
@@ -37,7 +37,7 @@ export function lastExpiry(keyring: string | Uint8Array): Date | undefined {
 function expiryOfEachKey(keyring: string | Uint8Array): readonly (Date | undefined)[] {
   const packets = typeof keyring === 'string' ? dearmour(keyring) : keyring
   const keys: { created: number; signed: number; lifetime: number | undefined }[] = []
-  for (let at = 0; at < packets.length; ) {
+  for (let at = 0; at < packets.length;) {
     const { tag, start, end } = header(packets, at)
     const body = Buffer.from(packets.subarray(start, end))
     const key = keys.at(-1)
@@ -58,7 +58,7 @@ function lifetimeIn(body: Buffer): { signed: number; lifetime: number | undefine
   if (version !== 4 || !((type >= 0x10 && type <= 0x13) || type === 0x1f)) return undefined
   const end = 6 + body.readUInt16BE(4)
   let [signed, lifetime]: [number, number | undefined] = [0, undefined]
-  for (let at = 6; at < end; ) {
+  for (let at = 6; at < end;) {
     const first = body[at] ?? 0
     const [length, start] =
       first < 192

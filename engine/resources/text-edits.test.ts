@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { Secret } from '../shell/secret.ts'
 import { applyEdit, type Edit } from './text-edits.ts'
@@ -40,10 +40,10 @@ test.each(['# BEGIN andamio\nx\n', `${block('a')}# END andamio\n`, '# END andami
   text => expect(() => applyEdit(text, { block: 'a' })).toThrow('must each occur once'),
 )
 
-test('a line is set once, and all other lines stay', () => {
+test('a line is set once, and all other lines stay', async () => {
   const texts = fc.array(fc.constantFrom('a', 'b', ' ', '\n', '\r\n')).map(parts => parts.join(''))
   const others = (text: string) => text.split(/\r?\n/).filter(line => /^[^a]/.test(line))
-  fc.assert(
+  await fc.assert(
     fc.property(texts, fc.boolean(), (text, unique) => {
       const edit = { line: 'a 1', match: /^a/, unique }
       const edited = applyEdit(text, edit)

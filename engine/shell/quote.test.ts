@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { quote } from './quote.ts'
 import { anyCharacter } from './testing/any-character.ts'
@@ -34,7 +34,7 @@ function readBack(shell: string, words: readonly string[], levels = 0): Buffer {
 const whole = (words: readonly string[]): Buffer => Buffer.from(words.map(word => `${word}\0`).join(''))
 
 /** Generated once, which takes longer than reading them. */
-const words = fc.sample(anything, 10_000)
+const words = await fc.sample(anything, { numRuns: 10_000 })
 
 describe.each(shells)('%s reads back', shell => {
   test('10,000 arbitrary strings', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { redact, redactKeepingControls, sanitizeForLog } from './redact.ts'
 import { Secret } from './secret.ts'
@@ -30,9 +30,9 @@ describe('redact', () => {
     })
   }
 
-  test('finds it at any offset in base64', () => {
+  test('finds it at any offset in base64', async () => {
     const around = fc.string({ maxLength: 5 })
-    fc.assert(
+    await fc.assert(
       fc.property(
         around,
         around,
@@ -82,8 +82,8 @@ describe('redact', () => {
     expect(looked).not.toContain('replaceAll')
   })
 
-  test('does not change a text without secrets', () => {
-    fc.assert(fc.property(fc.string({ maxLength: 40 }), text => redact(text, [canary]) === text))
+  test('does not change a text without secrets', async () => {
+    await fc.assert(fc.property(fc.string({ maxLength: 40 }), text => redact(text, [canary]) === text))
   })
 })
 

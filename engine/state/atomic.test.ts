@@ -11,7 +11,7 @@ function replaceIn(program: string, before = ':') {
     import { writeFileAtomically } from ${JSON.stringify(new URL('atomic.ts', import.meta.url))}
     const write = text => writeFileAtomically(${JSON.stringify(join(folder, 'file'))}, text)
     ${program}`
-  const node = [process.execPath, '--import', 'tsx', '--input-type=module', '--eval', source]
+  const node = [process.execPath, '--input-type=module', '--eval', source]
   const { status, signal, stderr } = spawnSync('sh', ['-c', `${before}; exec "$@"`, 'sh', ...node], {
     encoding: 'utf8',
   })

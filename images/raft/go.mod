@@ -1,13 +1,13 @@
 module andamio/raft
 
-go 1.25.0
+go 1.27.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/raft v1.8.0
 	github.com/hashicorp/raft-boltdb/v2 v2.2.2
-	go.etcd.io/bbolt v1.3.6
+	go.etcd.io/bbolt v1.5.1
 )
 
 require (

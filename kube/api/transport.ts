@@ -123,7 +123,7 @@ export class Transport {
       })
       let ended = false
       let bytes = 0
-      stream.on('data', chunk => {
+      stream.on('data', (chunk: Buffer) => {
         chunks.push(chunk)
         bytes += chunk.length
         if (bytes > maxResponseBytes) stream.destroy(new ResponseTooLarge())

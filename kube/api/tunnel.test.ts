@@ -1,5 +1,5 @@
 import { writeFileSync } from 'node:fs'
-import { createSecureServer, type Http2SecureServer } from 'node:http2'
+import { createSecureServer, type Http2SecureServer, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest'
@@ -50,7 +50,7 @@ afterAll(() => Promise.all([wire.close(), bastion.close(), controlPlane.close()]
 beforeEach(async () => {
   requests = []
   server = createSecureServer({ cert: identity.certificate, key: identity.key })
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
     requests.push(`${headers[':method']} ${headers[':path']}`)
     stream.respond({ ':status': 200, 'content-type': 'application/json' })
     stream.end(JSON.stringify({ metadata: { name: headers[':path']?.split('/').at(-1) } }))

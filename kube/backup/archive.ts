@@ -9,6 +9,7 @@ import { type AndamioError, usageError } from '../../engine/errors.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { loadedImage } from '../images/loaded.ts'
 import { nodePaths } from '../kubeadm/config.ts'
+import { readEntries } from './entries.ts'
 import type { FileIndex } from './file-index.ts'
 import type { BackupKey } from './key.ts'
 
@@ -107,16 +108,11 @@ async function* tarOf({ state, sections: sources, ...metadata }: Contents): Asyn
  * Throws `backup-key-wrong` or `backup-damaged`.
  */
 export async function readBackup(file: string, key: BackupKey, fileIndex?: FileIndex): Promise<Backup> {
-  const { Parser } = await import('tar')
-  const entries: Promise<[string, Buffer]>[] = []
-  const parser = new Parser({
-    filter: path => path === indexName || stateName.test(path) || encryptionNames.includes(path),
-    onReadEntry: entry => entries.push(entry.concat().then(content => [entry.path, content])),
-  })
-  fileIndex?.collect(parser)
-  for await (const chunk of decrypt(file, key)) parser.write(chunk)
-  parser.end()
-  const files = new Map(await Promise.all(entries))
+  const files = new Map<string, Buffer>()
+  const isKept = (path: string): boolean => path === indexName || stateName.test(path) || encryptionNames.includes(path)
+  for await (const entry of readEntries(decrypt(file, key), isKept))
+    if (entry.content) files.set(entry.path, entry.content)
+    else fileIndex?.add(entry)
   const text = files.get(indexName)?.toString()
   if (text === undefined) throw damagedBackupError(file, `it has no ${indexName}`)
   const parsed = index.safeParse(JSON.parse(text))

@@ -2,10 +2,10 @@
 import { hash } from 'node:crypto'
 import { Writable } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
-import type { Parser, ReadEntry } from 'tar'
 import type { Connection } from '../../engine/connection/connection.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { type Differences, noDifferences } from './differences.ts'
+import type { Entry } from './entries.ts'
 
 /** A number takes a fraction of a path's memory, and an archive may have millions of files. */
 const digestOf = (text: string): number => Number.parseInt(hash('sha256', text).slice(0, 13), 16)
@@ -18,24 +18,10 @@ const stampOf = (size: string | number, mtime: string): number =>
 export class FileIndex {
   readonly #stamps = new Map<number, number>()
 
-  /** Adds each entry that the parser's filter skips. */
-  collect(parser: Parser): void {
-    let extendedHeader = ''
-    parser.on('meta', (text: string) => {
-      extendedHeader = text
-    })
-    parser.on('ignoredEntry', (entry: ReadEntry) => {
-      if (entry.type !== 'Directory') this.#add(entry, parseExtendedHeader(extendedHeader))
-      extendedHeader = ''
-    })
-  }
-
-  #add({ type, path, linkpath = '', size, mtime }: ReadEntry, pax: ReadonlyMap<string, string>): void {
-    const stamp =
-      type === 'Link'
-        ? this.#stamps.get(digestOf(pax.get('linkpath') ?? linkpath))
-        : stampOf(pax.get('GNU.sparse.realsize') ?? size, pax.get('mtime') ?? String(Number(mtime) / 1000))
-    if (stamp !== undefined) this.#stamps.set(digestOf(pax.get('GNU.sparse.name') ?? pax.get('path') ?? path), stamp)
+  add({ type, path, linkpath, size, mtime }: Entry): void {
+    if (type === 'Directory') return
+    const stamp = type === 'Link' ? this.#stamps.get(digestOf(linkpath)) : stampOf(size, mtime)
+    if (stamp !== undefined) this.#stamps.set(digestOf(path), stamp)
   }
 
   /** Undefined if the archive has this very file. */
@@ -44,14 +30,6 @@ export class FileIndex {
     if (stamp === undefined) return 'added'
     return stamp === stampOf(size, mtime) ? undefined : 'changed'
   }
-}
-
-/** Records of `LENGTH KEY=VALUE`. node-tar drops nanoseconds, the names of sparse files, and values with a newline. */
-function parseExtendedHeader(text: string): ReadonlyMap<string, string> {
-  const records = new Map<string, string>()
-  for (const [, key = '', value = ''] of text.matchAll(/\d+ ([^=]+)=(.*?)\n(?=\d+ [^=\s]+=|$)/gs))
-    records.set(key, value)
-  return records
 }
 
 /**

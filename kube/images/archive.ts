@@ -5,7 +5,7 @@ import { dirname, join, normalize } from 'node:path'
 import type { ReadEntry } from 'tar'
 import * as z from 'zod'
 import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
-import { readTar, UnsupportedCompression } from '../../engine/archive/read-tar.ts'
+import { fromTarFile, UnsupportedCompression } from '../../engine/archive/read-tar.ts'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import type { Descriptor, Image } from '../registry/oci-layout.ts'
@@ -54,7 +54,7 @@ export const invalidArchive = (
     next,
   })
 
-/** Reads a whole archive, plain or gzipped, and verifies its checksums. Throws `image-archive`. */
+/** Reads a whole archive, plain or compressed, and verifies its checksums. Throws `image-archive`. */
 export const scanArchive = async (file: string): Promise<readonly ArchivedImage[]> =>
   listImages(file, await readMembers(file))
 
@@ -66,16 +66,16 @@ export async function readMembers(file: string, signal?: AbortSignal): Promise<M
   const { list } = await import('tar')
   const members = new Map<string, Member>()
   const links = new Map<string, string>()
-  const onReadEntry = (entry: ReadEntry): void => {
+  const onEntry = async (entry: ReadEntry): Promise<void> => {
     const { type, path, linkpath = '' } = entry
     // Before Docker 25, a layer that occurs twice is a link.
     if (type === 'SymbolicLink') links.set(normalize(path), join(dirname(path), linkpath))
-    else if (/File$/.test(type)) readMember(entry, member => members.set(member.part.path, member))
+    else if (/File$/.test(type)) members.set(normalize(path), await readMember(entry))
   }
-  await readTar(file, list({ strict: true, onReadEntry }), signal).catch((error: Error) => {
+  await list({ ...fromTarFile(file, signal), strict: true, onEntry }).catch((error: Error) => {
     signal?.throwIfAborted()
     throw error instanceof UnsupportedCompression
-      ? invalidArchive(file, error.message, 'Decompress it, and use the tar archive. gzip works too.')
+      ? invalidArchive(file, error.message, 'Decompress it, and use the tar archive. gzip and zstd work too.')
       : invalidArchive(file, `it is truncated, or not a tar archive (${error.message})`)
   })
   for (const [path, target] of links) {
@@ -128,20 +128,17 @@ interface Member {
   readonly json: string | undefined
 }
 
-function readMember(entry: ReadEntry, done: (member: Member) => void): void {
-  const { path, size } = entry
+async function readMember({ path, size, body }: ReadEntry): Promise<Member> {
   const hash = createHash('sha256')
   const head = Buffer.alloc(size <= maxJsonBytes ? size : 3)
   let filled = 0
-  entry.on('end', () => {
-    const mediaType = plainLayer + (compressionByMagic[head.toString('hex', 0, 3)] ?? '')
-    const json = /^\s*[[{]/.test(head.toString('utf8', 0, 64)) ? head.toString() : undefined
-    done({ json, part: { path: normalize(path), size, mediaType, digest: `sha256:${hash.digest('hex')}` } })
-  })
-  entry.on('data', chunk => {
+  for await (const chunk of body) {
     hash.update(chunk)
-    filled += chunk.copy(head, filled)
-  })
+    filled += Buffer.from(chunk.subarray(0, head.length - filled)).copy(head, filled)
+  }
+  const mediaType = plainLayer + (compressionByMagic[head.toString('hex', 0, 3)] ?? '')
+  const json = /^\s*[[{]/.test(head.toString('utf8', 0, 64)) ? head.toString() : undefined
+  return { json, part: { path: normalize(path), size, mediaType, digest: `sha256:${hash.digest('hex')}` } }
 }
 
 /** Throws `image-platform` unless the image runs on nodes of this platform. */
@@ -173,7 +170,7 @@ export async function loadImage(
   const cwd = join(scratch, 'archive')
   await mkdir(cwd)
   const filter = (name: string): boolean => parts.some(({ path }) => path === normalize(name))
-  await readTar(archive, extract({ strict: true, cwd, filter }), signal)
+  await extract({ ...fromTarFile(archive, signal), strict: true, cwd, filter })
   const blobs = parts.map(({ path, digest, size }) => ({ digest, bytes: size, file: join(cwd, path) }))
   for (const { file, digest } of blobs)
     if (!(await hasDigest(file, digest, signal))) throw invalidArchive(archive, 'it has changed during this run')

@@ -16,10 +16,19 @@ test('finds images by their official tags', () => {
   ])
   expect(['node:24', 'node:lts-slim', 'node:24-trixie'].map(nameOf)).toEqual([
     'node-24',
-    'node-24-slim',
+    'node-26-slim',
     'node-24-trixie',
   ])
-  expect(['golang:1.26', 'golang:1.26-bookworm'].map(nameOf)).toEqual(['golang-1.26', 'golang-1.26-bookworm'])
+  expect(['node:24', 'node:26'].map(tag => findMirrorBaseImage(`docker.io/library/${tag}`)?.release)).toEqual([
+    'bookworm',
+    'trixie',
+  ])
+  expect(['golang:1.26', 'golang:1.27-bookworm', 'golang:1', 'golang:latest'].map(nameOf)).toEqual([
+    'golang-1.26',
+    'golang-1.27-bookworm',
+    'golang-1.27',
+    'golang-1.27',
+  ])
   expect(['debian:11', 'python:3.12-slim', 'node:24-alpine'].map(nameOf)).toEqual([undefined, undefined, undefined])
   expect(findMirrorBaseImage('ghcr.io/library/debian:12')).toBeUndefined()
 })

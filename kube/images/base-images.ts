@@ -24,8 +24,14 @@ export interface MirrorBaseImage {
   readonly args: Readonly<Record<string, string>>
 }
 
-/** The Go version of the `golang` base images. */
-export const goToolchain = '1.26.8'
+/** The versions of the `node` images, each with the Debian release that its official image has by default. */
+const nodes: readonly (readonly [version: string, release: DebianRelease])[] = [
+  [versions.node.version, 'trixie'],
+  ['24.16.0', 'bookworm'],
+]
+
+/** The versions of the `golang` images, newest first. */
+const goToolchains = ['1.27.5', '1.26.8']
 
 type Recipe = Omit<MirrorBaseImage, 'name' | 'reference'>
 
@@ -65,9 +71,6 @@ function imagesForRelease(release: DebianRelease): readonly MirrorBaseImage[] {
   })
   const tools = defineImage({ ...common, kind: 'buildpack-deps', tags: [release], on: debian })
   const python = pythons[release]
-  const node = [...versionPrefixes(versions.node.version), 'lts']
-  const nodeArgs = { NODE_VERSION: versions.node.version }
-  const go = versionPrefixes(goToolchain).slice(1)
   return [
     debian,
     tools,
@@ -79,20 +82,18 @@ function imagesForRelease(release: DebianRelease): readonly MirrorBaseImage[] {
       on: tools,
       args: { PACKAGES: 'python3-dev' },
     }),
-    defineImage({
-      ...common,
-      kind: 'node',
-      tags: listTags(node, release, !isNewest, '-slim'),
-      on: debian,
-      args: nodeArgs,
+    ...nodes.flatMap(([version, byDefault], index) => {
+      const names = [...versionPrefixes(version), ...(index === 0 ? ['lts'] : [])]
+      const node = { release, kind: 'node', args: { NODE_VERSION: version } } as const
+      return [
+        defineImage({ ...node, tags: listTags(names, release, release === byDefault, '-slim'), on: debian }),
+        defineImage({ ...node, tags: listTags(names, release, release === byDefault), on: tools }),
+      ]
     }),
-    defineImage({ ...common, kind: 'node', tags: listTags(node, release, !isNewest), on: tools, args: nodeArgs }),
-    defineImage({
-      ...common,
-      kind: 'golang',
-      tags: [...listTags([...go, '1'], release, isNewest), ...(isNewest ? ['latest'] : [])],
-      on: tools,
-      args: { GOLANG_VERSION: goToolchain },
+    ...goToolchains.map((version, index) => {
+      const names = [...versionPrefixes(version).slice(1), ...(index === 0 ? ['1'] : [])]
+      const tags = [...listTags(names, release, isNewest), ...(isNewest && index === 0 ? ['latest'] : [])]
+      return defineImage({ release, kind: 'golang', tags, on: tools, args: { GOLANG_VERSION: version } })
     }),
     ...(isNewest ? [defineImage({ ...common, kind: 'micromamba', tags: ['2'], on: debian })] : []),
   ]

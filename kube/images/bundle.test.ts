@@ -40,10 +40,10 @@ test('finds all imported sources, and packages in their installed versions', () 
     'images/demo/shared/schema.ts',
   ])
   expect(pinned).toEqual([
-    'node20',
+    'node26',
     'esbuild 0.28.2',
     expect.stringMatching(/^is-network-error \d+\.\d+\.\d+$/),
-    expect.stringMatching(/^p-retry 7\.\d+\.\d+$/),
+    expect.stringMatching(/^p-retry 9\.\d+\.\d+$/),
     expect.stringMatching(/^zod 4\.\d+\.\d+$/),
   ])
 })
@@ -52,7 +52,7 @@ test.each(['broker', 'server'])('package.json pins all packages in the tag of th
   const { dependencies } = JSON.parse(readFileSync(join(project, 'package.json'), 'utf8'))
   const { pinned } = bundleInputs({ root: project, entry: `images/file-manager/${name}/main.ts` })
   const exact = Object.entries(dependencies).map(pair => pair.join(' '))
-  expect(pinned.filter(line => !exact.includes(line))).toEqual(['node20'])
+  expect(pinned.filter(line => !exact.includes(line))).toEqual(['node26'])
 })
 
 test('the bundle runs without packages, and is reproducible', async () => {

@@ -3,8 +3,8 @@ import { dirname, join, relative } from 'node:path'
 import * as z from 'zod'
 import { AndamioError } from '../../engine/errors.ts'
 
-/** Language level of Node 20, with which the sources are also tested. */
-const target = 'node20'
+/** The Node of the images, and of the tests. */
+const target = 'node26'
 
 interface Bundle {
   /** The project; its packages are in a `node_modules` there or above. */

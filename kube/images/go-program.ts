@@ -132,6 +132,6 @@ async function chooseGo({ name }: ImageSource, toolchain?: GoToolchainSource): P
     code: 'go-missing',
     message: `The image ${name} contains a Go program, and Go is ${isTooOld ? 'too old' : 'not installed'} here.`,
     cause: (isTooOld ? stdout : stderr).trim(),
-    next: 'Install Go 1.26 or newer (https://go.dev/dl), or set `source: upstream`: a host of the lab then builds the images.',
+    next: 'Install Go 1.27 or newer (https://go.dev/dl), or set `source: upstream`: a host of the lab then builds the images.',
   })
 }

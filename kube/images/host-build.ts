@@ -136,7 +136,7 @@ const chunkBytes = 2 * 1024 * 1024
 async function uploadFolder({ on, onStep }: BuilderHost, folder: string): Promise<void> {
   const append = sh`cd ${work}; cat >>sources.tar.gz`
   const what = 'upload of the build context'
-  let parts: Buffer[] = []
+  let parts: Uint8Array[] = []
   let [sent, pending] = [0, 0]
   for await (const part of createTar({ cwd: folder, gzip: { level: 1 }, maxReadSize: 256 * 1024 }, ['.'])) {
     parts.push(part)

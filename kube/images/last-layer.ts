@@ -5,8 +5,7 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { gunzip, gzip } from 'node:zlib'
-import { Header } from 'tar/header'
-import { Pax } from 'tar/pax'
+import { Header, Pax } from 'tar'
 import { sha256 } from '../../engine/resources/content.ts'
 import { hashOf } from '../../engine/state/hash.ts'
 import type { Blob, Image } from '../registry/oci-layout.ts'
@@ -95,7 +94,7 @@ async function replaceContents(archive: Buffer, files: LastLayer['files']): Prom
   const parts: Buffer[] = []
   let replaced = 0
   let extended: Pax | undefined
-  for (let start = 0; start + block <= archive.length; ) {
+  for (let start = 0; start + block <= archive.length;) {
     const header = new Header(archive, start)
     const { size = 0, type } = header
     const [body, end] = [start + block, start + block + size + padding(size)]
@@ -112,7 +111,7 @@ async function replaceContents(archive: Buffer, files: LastLayer['files']): Prom
       parts.push(head, content, Buffer.alloc(padding(content.length)))
       replaced++
     } else parts.push(archive.subarray(start, end))
-    extended = type === 'ExtendedHeader' ? Pax.parse(archive.toString('utf8', body, body + size)) : undefined
+    extended = type === 'ExtendedHeader' ? Pax.parseBytes(archive.subarray(body, body + size)) : undefined
     start = end
   }
   return replaced === files.size ? Buffer.concat(parts) : undefined

@@ -3,7 +3,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { mkdtemp, readFile } from 'node:fs/promises'
 import { join, normalize, resolve } from 'node:path'
-import { readTar } from '../../engine/archive/read-tar.ts'
+import { fromTarFile } from '../../engine/archive/read-tar.ts'
 import { lastLines } from '../../engine/connection/failures.ts'
 import { AndamioError, usageError } from '../../engine/errors.ts'
 import { sh } from '../../engine/shell/sh.ts'
@@ -125,12 +125,12 @@ async function unpackLayout(file: string, { scratch, signal }: OpenOptions): Pro
   const { extract } = await import('tar')
   const cwd = await mkdtemp(join(scratch, 'layout-'))
   const member = /^(index\.json|blobs\/sha256\/[0-9a-f]{64})$/
-  const parser = extract({
+  await extract({
+    ...fromTarFile(file, signal),
     strict: true,
     cwd,
-    filter: (path, entry) => 'type' in entry && /File$/.test(entry.type) && member.test(normalize(path)),
+    filter: (path, entry) => /File$/.test(entry.type) && member.test(normalize(path)),
   })
-  await readTar(file, parser, signal)
   return cwd
 }
 

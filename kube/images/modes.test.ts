@@ -52,7 +52,7 @@ async function buildModes(): Promise<Record<string, number | undefined>> {
     read(),
     async ({ blobs: [, layer] }) => {
       const file = layer && 'file' in layer ? layer.file : ''
-      await list({ file, onReadEntry: ({ path, mode }) => Object.assign(found, { [path.replace(/\/$/, '')]: mode }) })
+      await list({ file, onEntry: ({ path, mode }) => void Object.assign(found, { [path.replace(/\/$/, '')]: mode }) })
     },
     { cache: new ImageCache(join(scratch, 'images')) },
   )

@@ -4,7 +4,7 @@ import { lstatSync, readFileSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import type { ReadEntry } from 'tar'
 import * as z from 'zod'
-import { readTar } from '../../engine/archive/read-tar.ts'
+import { fromTarFile } from '../../engine/archive/read-tar.ts'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
 import { displayPath } from '../../engine/inventory/text-file.ts'
 import { defineFact } from '../../engine/play/roles/fact.ts'
@@ -177,18 +177,17 @@ export async function assertNoSecretInLayers(
     // An example may have the same content as the file that was copied from it.
     if ((originals.length > 0 && !exampleName.test(basename(path))) || isPlainlySecret(path, text)) paths.add(path)
   }
-  function onReadEntry(entry: ReadEntry): void {
+  async function onEntry(entry: ReadEntry): Promise<void> {
     const path = join('/', entry.path)
     if (!/File$/.test(entry.type) || isAllowed(path, rules)) return
     const git = findGitFolder(path)
-    const chunks: Buffer[] = []
     if (git) {
       if (!isGitAllowed) paths.add(git)
     } else if (entry.size <= maxKeyBytes || known.some(({ content }) => content.length === entry.size))
-      entry.on('end', () => judge(path, Buffer.concat(chunks))).on('data', chunk => chunks.push(chunk))
+      judge(path, Buffer.from(await entry.arrayBuffer()))
     else judge(path, undefined)
   }
-  for (const file of layerFiles) await readTar(file, list({ onReadEntry }))
+  for (const file of layerFiles) await list({ ...fromTarFile(file), onEntry })
   if (paths.size > 0) throw secretFilesError([{ image, registry, paths: [...paths] }])
 }
 

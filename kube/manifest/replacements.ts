@@ -23,7 +23,7 @@ const unknownAddress = '192.0.2.1'
 
 /** A text does not match a part of a longer name or address: `10.0.0.1` is not in `10.0.0.11`. */
 function patternOf(text: string): string {
-  const literal = text.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
+  const literal = RegExp.escape(text)
   if (isIPv4(text)) return `(?<!\\w|\\d\\.)${literal}(?!\\w|\\.\\d)`
   return `${/^\w/.test(text) ? '(?<!\\w[.-]?)' : ''}${literal}${/\w$/.test(text) ? '(?![.-]?\\w)' : ''}`
 }

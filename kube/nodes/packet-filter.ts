@@ -145,7 +145,7 @@ const test =
 /** Whether a packet matches all tests of a rule; undefined if unknown. */
 function matches(tests: string, packet: Packet): boolean | undefined {
   let known = true
-  for (let rest = tests; rest !== ''; ) {
+  for (let rest = tests; rest !== '';) {
     const [whole, field, not, pattern = ''] = test.exec(rest) ?? []
     if (whole === undefined) return undefined
     rest = rest.slice(whole.length)

@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { InventoryError } from '../../engine/inventory/document.ts'
 import { parseInventory } from '../../engine/inventory/parse.ts'
@@ -153,10 +153,10 @@ test('accepts regions of all AWS partitions, zones of all kinds, and all x86-64 
   expect(refused.filter(message => !message.includes('is arm64, and'))).toEqual([])
 })
 
-test('2,000 malformed networks, ports, types and counts are each refused with a place and a reason', () => {
+test('2,000 malformed networks, ports, types and counts are each refused with a place and a reason', async () => {
   const cases = fc.oneof(...Object.entries(malformed).map(([field, values]) => values.map(value => ({ field, value }))))
   const refused = new Map<string, number>()
-  fc.assert(
+  await fc.assert(
     fc.property(cases, ({ field, value }) => {
       try {
         parse(written({ [field]: value }))

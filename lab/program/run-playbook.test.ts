@@ -62,7 +62,7 @@ async function piped(reader: string, ...args: readonly string[]): Promise<{ stdo
 }
 
 it('reports once that the reader of a pipe has gone', async () => {
-  const ran = await piped('head -n 1', '--import', 'tsx', '--input-type=module', '-e', program)
+  const ran = await piped('head -n 1', '--input-type=module', '-e', program)
   expect(ran).toEqual({ stdout: 'one line\n', stderr: 'told 1\nended\nexit 0\n' })
 })
 

@@ -18,16 +18,15 @@ export async function unpackPrograms(release: ReleasedPrograms, file: string, ou
   if (format === 'program') return copyFile(file, join(out, ...missing))
   if (format === 'image' && (await isEmptyLayer(file))) return
   const hidden = new Set<string>()
-  const { extract, ReadEntry } = await import('tar')
+  const { extract } = await import('tar')
   await extract({
     file,
     cwd: out,
     strict: true,
     preserveOwner: false,
-    // A larger read is inflated at once, and would raise the peak memory use.
+    // A larger read would raise the peak memory use.
     maxReadSize: 256 * 1024,
     filter(path, entry) {
-      if (!(entry instanceof ReadEntry)) return false
       const absolute = resolve('/', path)
       for (const one of missing) if (hides(absolute, entry.type, `/${folder}${one}`)) hidden.add(one)
       const name = missing.find(one => `/${folder}${one}` === absolute)

@@ -19,14 +19,15 @@ test.each([
   const { exit, stdout, stderr } = await runAs('18.19.1', args)
   expect([exit, stdout]).toEqual([64, ''])
   expect(stderr).toMatch(
-    /^error +andamio needs Node [\d.]+ or newer, and this is Node 18\.19\.1\nplace .*\nnext .*nvm.*\n$/,
+    /^error +andamio needs Node 26 or newer, and this is Node 18\.19\.1\nplace .*\nnext .*nvm.*\n$/,
   )
 })
 
 test.each([
-  ['20.9.0', 64],
-  ['20.20.0', 0],
-  ['22.1.0', 0],
+  ['20.20.0', 64],
+  ['24.16.0', 64],
+  ['26.0.0', 0],
+  ['27.1.0', 0],
 ])('with Node %s, the exit status is %i', async (version, exit) => {
   expect(await runAs(version, ['playbooks/lib/cli.mjs', '--version'])).toMatchObject({ exit })
 })

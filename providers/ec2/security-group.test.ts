@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { listSecurityGroupNames, type OpenPort } from './lab.ts'
 import { desiredRules, parseRules, permissionOf } from './security-group.ts'
@@ -29,8 +29,8 @@ const line: fc.Arbitrary<OpenPort> = fc.record({
   what: fc.constant('it'),
 })
 
-test('rules are read back exactly as they were written, for any table', () => {
-  fc.assert(
+test('rules are read back exactly as they were written, for any table', async () => {
+  await fc.assert(
     fc.property(fc.array(line, { maxLength: 12 }), table => {
       for (const group of listSecurityGroupNames(table, groups)) {
         const desired = desiredRules(group, table, groups, networks)

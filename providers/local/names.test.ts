@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { hostLinks, labNames, linkName, macAddress } from './names.ts'
 
@@ -9,9 +9,9 @@ describe('link names', () => {
     expect(hostLinks('worker1')).toEqual({ nic: 'c-worker1', port: 'p-worker1' })
   })
 
-  it('never exceed the limit of Linux, and differ for names with the same beginning', () => {
+  it('never exceed the limit of Linux, and differ for names with the same beginning', async () => {
     const name = fc.stringMatching(/^[a-z][a-z0-9-]{0,62}$/)
-    fc.assert(
+    await fc.assert(
       fc.property(name, name, (one, other) => {
         expect(linkName('am-', one).length).toBeLessThanOrEqual(15)
         if (one !== other) expect(linkName('am-', one)).not.toBe(linkName('am-', other))

@@ -101,7 +101,7 @@ it.runIf(needs('root'))('refuses a machine that does not permit raising it, and 
   const look = `const { findSysctlBlocker, maxMapCount } = await import('${file}')
     console.log(JSON.stringify([await findSysctlBlocker(2 ** 30, maxMapCount), await findSysctlBlocker(1, maxMapCount)]))`
   const readOnly = ['--mount', 'sh', '-c', 'mount -o bind,ro /proc/sys /proc/sys && exec "$0" "$@"', process.execPath]
-  const node = ['--import=tsx', '--input-type=module', '--eval', look]
+  const node = ['--input-type=module', '--eval', look]
   const { stdout } = await promisify(execFile)('unshare', [...readOnly, ...node])
   const value = await currentValue(maxMapCount)
   expect(JSON.parse(stdout)).toEqual([

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { AndamioError } from '../../engine/errors.ts'
 import lists from './fixtures/lists.json' with { type: 'json' }
@@ -26,10 +26,10 @@ describe('an unexpected shape', () => {
     expect(() => readInstances(text)).toThrow(expect.objectContaining({ failure: expect.objectContaining(failure) }))
   })
 
-  it('rejects texts with pieces cut out, doubled, or inserted', () => {
+  it('rejects texts with pieces cut out, doubled, or inserted', async () => {
     const texts = Object.values(lists).map(({ text }) => text)
     const cut = fc.tuple(fc.constantFrom(...texts), fc.nat(400), fc.nat(40), fc.string({ maxLength: 8 }))
-    fc.assert(
+    await fc.assert(
       fc.property(cut, ([text, from, length, put]) => {
         try {
           for (const instance of readInstances(text.slice(0, from) + put + text.slice(from + length)).values()) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { AndamioError } from '../../engine/errors.ts'
 import { needs } from '../../engine/testing/needs.ts'
@@ -71,7 +71,7 @@ it.each(complaints)('reads errors of Vagrant 2.3.4, and gives advice: $next', ({
   })
 })
 
-it('a damaged answer is read, or rejected with an error for users', () => {
+it('a damaged answer is read, or rejected with an error for users', async () => {
   const kinds = [
     ...Object.values(answers.status).map(({ text }) => [status, text] as const),
     ...Object.values(answers['ssh-config']).map(({ text }) => [logins, text] as const),
@@ -79,7 +79,7 @@ it('a damaged answer is read, or rejected with an error for users', () => {
   ]
   const cut = fc.tuple(fc.constantFrom(...kinds), fc.nat(600), fc.nat(60), fc.string({ maxLength: 8 }))
   let rejected = 0
-  fc.assert(
+  await fc.assert(
     fc.property(cut, ([[read, text], from, length, put]) => {
       try {
         read(text.slice(0, from) + put + text.slice(from + length))

@@ -128,8 +128,8 @@ async function packForLibvirt(workshop: Workshop, file: string): Promise<void> {
   const metadata = { provider: 'libvirt', disks: disks.map(path => ({ path })) }
   await writeFile(join(folder, 'metadata.json'), JSON.stringify(metadata))
   await copyFile(sourceFile('libvirt.rb'), join(folder, 'Vagrantfile'))
-  const { create } = await import('tar/create')
-  await create({ file, cwd: folder, portable: true }, ['metadata.json', 'Vagrantfile', ...disks])
+  const { create } = await import('tar')
+  await create({ file, cwd: folder, portable: true, strict: true }, ['metadata.json', 'Vagrantfile', ...disks])
 }
 
 /** VirtualBox exports a machine that never ran. */

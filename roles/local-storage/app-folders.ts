@@ -1,6 +1,7 @@
 /** The folders that the volumes of apps need on a worker. One that exists is never changed. */
 import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path/posix'
+import type { CreateStats, ReadEntry } from 'tar'
 import type { RoleView } from '../../engine/play/roles/role.ts'
 import { type AnyResource, absent, present, type Resource } from '../../engine/resource/resource.ts'
 import { compare } from '../../engine/resources/content.ts'
@@ -81,7 +82,10 @@ const filledFolder = ({ path, from }: FilledFolder): Resource<true> => ({
     await on.run(sh`install -d -m 0700 ${dirname(path)}; rm -rf ${partial}; mkdir ${partial}`, { what })
     if (existsSync(from)) {
       on.waiting(what, uploadSeconds)
-      const stdin = () => create({ cwd: from, strict: true }, ['.'])
+      // A database leaves its socket in its folder.
+      const filter = (_: string, stat: CreateStats | ReadEntry): boolean =>
+        'isFile' in stat && (stat.isFile() || stat.isDirectory() || stat.isSymbolicLink())
+      const stdin = () => create({ cwd: from, strict: true, filter }, ['.'])
       await on.run(sh`tar -x --no-same-owner -C ${partial}`, { what, stdin, timeoutSeconds: uploadSeconds })
     }
     const finish = sh`chmod -R a+rwX,u-s,g-s ${partial}; sync -f ${partial}; mv -T ${partial} ${path}`

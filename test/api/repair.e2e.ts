@@ -117,7 +117,7 @@ step('a control plane that kubeadm has made needs no repair', async () => {
   await awaitApi()
   await phase('upload-config kubeadm')
   await kubectl('create secret generic thesis --from-literal=a=b')
-  await expect.poll(repair).toBe('ok')
+  await expect.poll(() => repair()).toBe('ok')
   expect([await findBlocker(), await apply(etcdWritable(['cp']))]).toEqual([undefined, 'ok'])
 })
 

@@ -94,7 +94,7 @@ async function killRepeatedly(args: readonly string[], inspect: () => Promise<st
   const { events, end } = await succeed(...args)
   const timeOf = (event?: Event) => Date.parse(event?.at ?? '')
   await inspect()
-  for (let kills = 0; kills < Number(values.kills); ) {
+  for (let kills = 0; kills < Number(values.kills);) {
     const begins = kills % 2 ? beginsCommit : beginsCopy
     const delay = random() ** (kills % 2 ? 2 : 1) * (timeOf(end) - timeOf(events.find(begins)))
     const run = start(...args)

@@ -66,7 +66,7 @@ step('init converts it, and copies no value of the env file', async () => {
   writeFiles(cwd, { 'compose.yaml': compose, 'web.env': `TOKEN=${token}\n` })
   for (const [name, source] of Object.entries(programs))
     writeFiles(join(cwd, name), {
-      Dockerfile: 'FROM node:24-slim\nCOPY main.mjs /\nCMD ["node", "/main.mjs"]\n',
+      Dockerfile: 'FROM node:26-slim\nCOPY main.mjs /\nCMD ["node", "/main.mjs"]\n',
       'main.mjs': source,
     })
   await andamio('init')

@@ -5,7 +5,7 @@
  *   npm run e2e -- state-sequences [SEED...]
  */
 import { join } from 'node:path'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect } from 'vitest'
 import { runTool } from '../../kube/images/tool.ts'
 import { smallHosts } from '../support/lab.ts'
@@ -168,7 +168,7 @@ for (const seed of seeds)
   step(
     `15 random steps from the seed ${seed}`,
     async () => {
-      for (const { edits, action, choice } of fc.sample(turn, { seed, numRuns: 15, unbiased: true })) {
+      for (const { edits, action, choice } of await fc.sample(fc.noBias(turn), { seed, numRuns: 15 })) {
         if (state.isRunning) for (const [name, isDeletion] of edits) await edit(name, isDeletion)
         const name = pick(listPossible(), action)
         say(`${name}, with ${JSON.stringify(state)}`)

@@ -32,7 +32,7 @@ async function runRelease(playbook: string, ...args: readonly string[]): Promise
   say(`${playbook} of the release: ${Math.round(seconds)} s`)
 }
 
-const dockerfile = 'FROM node:24-trixie-slim\nCOPY page /page\nCMD ["sleep", "infinity"]\n'
+const dockerfile = 'FROM node:26-trixie-slim\nCOPY page /page\nCMD ["sleep", "infinity"]\n'
 const projects = {
   'notes/Dockerfile': dockerfile,
   'notes/page': 'of the app',

@@ -50,7 +50,7 @@ async function run(command: readonly string[]) {
 
 const andamio = [process.execPath, 'playbooks/lib/cli.mjs']
 const evaluate = (script: string): readonly string[] => [
-  ...[process.execPath, '--import=tsx', '--input-type=module', '--eval'],
+  ...[process.execPath, '--input-type=module', '--eval'],
   `import { cacheFolder } from './engine/state/folders.ts'
 const options = { cacheFolder: cacheFolder(), emit: ({ text }) => text && console.log(text), signal: new AbortController().signal }
 ${script}`,

@@ -30,7 +30,7 @@ for (const [kind, ending] of [
   ['YAML', '.yaml'],
 ] as const) {
   step(`${count} inventories in ${kind} are read as Ansible reads them (seed ${seed})`, async () => {
-    const texts = inventories(kind, count, seed)
+    const texts = await inventories(kind, count, seed)
     const files = texts.map((_, i) => join(folder, `${kind}-${i}${ending}`))
     await Promise.all(files.map((file, i) => writeFile(file, texts[i] ?? '')))
     await compare(kind, program, files, texts)
@@ -38,7 +38,7 @@ for (const [kind, ending] of [
 }
 
 step(`${count} folders are read as Ansible reads them`, async () => {
-  const all = inventoryFolders(count, seed)
+  const all = await inventoryFolders(count, seed)
   const paths = all.map((_, i) => join(folder, `folder-${i}`))
   for (const [i, files] of all.entries()) writeFiles(paths[i] ?? '', files)
   const shown = all.map(files => JSON.stringify(files, undefined, 2))

@@ -57,7 +57,7 @@ function run(...command: readonly string[]) {
 
 async function build(within: readonly string[], ...variables: readonly string[]) {
   await writeAttempts()
-  const node = ['node', '--import', 'tsx', '--input-type=module', '--eval', buildScript, context]
+  const node = ['node', '--input-type=module', '--eval', buildScript, context]
   return run(...within, 'env', ...logins, ...variables, ...node)
 }
 

@@ -44,7 +44,7 @@ function grade(within: readonly string[], files: Files, programs = at('real')): 
     sh`umask 077
 export PATH=${programs}:$PATH XDG_STATE_HOME=${`${out}.state`} HELM_PLUGINS=${at('plugins')} TEACHER_NOTE=marker
 export ANDAMIO_NO_REGISTRY_CHECK=1 ANDAMIO_DOWNLOADS=off
-node --import tsx --input-type=module --eval ${gradeScript} ${submissions} ${out}; cat ${out}/*/log.txt`,
+node --input-type=module --eval ${gradeScript} ${submissions} ${out}; cat ${out}/*/log.txt`,
   )
 }
 

@@ -197,27 +197,28 @@ COPY --from=build /install /usr/local
     expect(await inside(image, 'gunicorn --version')).toContain('23.0.0')
   })
 
-step('node:24-slim with npm ci', async () => {
-  const isNumber = 'sha512-41Cifkg6e8TylSpdtTpeLVMqvSBEVzTttHvERD741+pnZ8ANv0004MRL43QKPDlK9cGvNp6NZWZUBlbGXYxxng=='
-  const app = { name: 'app', version: '1.0.0', dependencies: { 'is-number': '7.0.0' } }
-  const packages = { '': app, 'node_modules/is-number': { version: '7.0.0', integrity: isNumber } }
-  const image = await built('node', {
-    Dockerfile:
-      'FROM node:24-slim\nWORKDIR /app\nCOPY package*.json ./\nRUN npm ci --omit=dev\nCOPY . .\nUSER node\nCMD ["main.ts"]\n',
-    'package.json': JSON.stringify(app),
-    'package-lock.json': JSON.stringify({ name: 'app', lockfileVersion: 3, requires: true, packages }),
-    'main.ts':
-      "import isNumber from 'is-number'\nconst is: boolean = isNumber('5')\nconsole.log(is, process.version)\n",
+for (const major of [24, 26])
+  step(`node:${major}-slim with npm ci`, async () => {
+    const isNumber = 'sha512-41Cifkg6e8TylSpdtTpeLVMqvSBEVzTttHvERD741+pnZ8ANv0004MRL43QKPDlK9cGvNp6NZWZUBlbGXYxxng=='
+    const app = { name: 'app', version: '1.0.0', dependencies: { 'is-number': '7.0.0' } }
+    const packages = { '': app, 'node_modules/is-number': { version: '7.0.0', integrity: isNumber } }
+    const image = await built(`node-${major}`, {
+      Dockerfile: `FROM node:${major}-slim\nWORKDIR /app\nCOPY package*.json ./\nRUN npm ci --omit=dev\nCOPY . .\nUSER node\nCMD ["main.ts"]\n`,
+      'package.json': JSON.stringify(app),
+      'package-lock.json': JSON.stringify({ name: 'app', lockfileVersion: 3, requires: true, packages }),
+      'main.ts':
+        "import isNumber from 'is-number'\nconst is: boolean = isNumber('5')\nconsole.log(is, process.version)\n",
+    })
+    expect(await inside(image, 'cd /app && docker-entrypoint.sh main.ts')).toContain(`true v${major}.`)
+    expect(image.config.User, 'the user').toBe('node')
+    expect(await inside(image, 'id -u node'), "the user's number").toBe('1000')
+    await keepsNothing(image)
   })
-  assert(/^true v24\./.test(await inside(image, 'cd /app && docker-entrypoint.sh main.ts')), 'the program runs')
-  expect(image.config.User, 'the user').toBe('node')
-  expect(await inside(image, 'id -u node'), "the user's number").toBe('1000')
-  await keepsNothing(image)
-})
 
-step('golang:1.26 and a second stage', async () => {
-  const image = await built('go', {
-    Dockerfile: `ARG GO=1.26
+for (const minor of ['1.26', '1.27'])
+  step(`golang:${minor} and a second stage`, async () => {
+    const image = await built(`go-${minor}`, {
+      Dockerfile: `ARG GO=${minor}
 FROM golang:$GO AS build
 WORKDIR /src
 COPY go.* ./
@@ -228,16 +229,16 @@ FROM debian:13-slim
 COPY --from=build /out/app /usr/local/bin/app
 ENTRYPOINT ["app"]
 `,
-    'go.mod': 'module example.org/app\n\ngo 1.25\n\nrequire github.com/google/uuid v1.6.0\n',
-    'go.sum':
-      'github.com/google/uuid v1.6.0 h1:NIvaJDMOsjHA8n1jAhLSgzrAzy1Hgr+hNrb57e+94F0=\ngithub.com/google/uuid v1.6.0/go.mod h1:TIyPZe4MgqvfeYDBFedMoGGpEw/LqOeaOT+nhxU+yHo=\n',
-    'main.go':
-      'package main\n\nimport (\n\t"fmt"\n\t"github.com/google/uuid"\n)\n\nfunc main() { fmt.Println(len(uuid.NewString())) }\n',
+      'go.mod': 'module example.org/app\n\ngo 1.25\n\nrequire github.com/google/uuid v1.6.0\n',
+      'go.sum':
+        'github.com/google/uuid v1.6.0 h1:NIvaJDMOsjHA8n1jAhLSgzrAzy1Hgr+hNrb57e+94F0=\ngithub.com/google/uuid v1.6.0/go.mod h1:TIyPZe4MgqvfeYDBFedMoGGpEw/LqOeaOT+nhxU+yHo=\n',
+      'main.go':
+        'package main\n\nimport (\n\t"fmt"\n\t"github.com/google/uuid"\n)\n\nfunc main() { fmt.Println(len(uuid.NewString())) }\n',
+    })
+    expect(await inside(image, 'app'), 'what the program prints').toBe('36')
+    expect(readdirSync(join(image.own, 'usr/local')), 'what the last stage adds').toEqual(['bin'])
+    await keepsNothing(image)
   })
-  expect(await inside(image, 'app'), 'what the program prints').toBe('36')
-  expect(readdirSync(join(image.own, 'usr/local')), 'what the last stage adds').toEqual(['bin'])
-  await keepsNothing(image)
-})
 
 step('a build sees the settings of this machine, and the image keeps none', async () => {
   const before = { ...process.env }

@@ -44,7 +44,7 @@ const [, cacheFolder, ...names] = process.argv
 const steps = names.map(name => firstLabSteps.find(step => step.name === name))
 const emit = ({ text }) => text && console.log(text)
 await buildMirror({ cacheFolder, emit, signal: new AbortController().signal }, steps).catch(error => console.log(error.message))`
-  const args = ['--import=tsx', '--input-type=module', '--eval', script, cache, ...steps.map(({ name }) => name)]
+  const args = ['--input-type=module', '--eval', script, cache, ...steps.map(({ name }) => name)]
   const { output } = await runNode(server.within, ...args)
   say(output)
   return output

@@ -19,7 +19,7 @@ test('Go is downloaded once, and only for what uses it', async () => {
   expect(countDownloads()).toBe(0)
 
   const folder = writeFolder({
-    'go.mod': 'module hello\n\ngo 1.26.8\n',
+    'go.mod': 'module hello\n\ngo 1.27.0\n',
     'main.go': 'package main\n\nimport "runtime"\n\nfunc main() { println(runtime.Version()) }\n',
   })
   let version = ''

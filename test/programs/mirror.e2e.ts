@@ -182,7 +182,7 @@ function buildQuickSteps(cache: string): ReturnType<typeof spawn> {
     const { mirrorSteps } = await import(${at('mirror/steps.ts')})
     const steps = mirrorSteps.filter(step => ${JSON.stringify(quickSteps)}.includes(step.name))
     await buildSteps(steps, { cacheFolder: ${JSON.stringify(cache)}, emit() {}, signal: new AbortController().signal })`
-  return spawn(process.execPath, ['--import=tsx', '--input-type=module', '--eval', program], {
+  return spawn(process.execPath, ['--input-type=module', '--eval', program], {
     stdio: 'inherit',
     cwd: project,
   })

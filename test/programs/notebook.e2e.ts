@@ -70,7 +70,7 @@ const cache = () => start(cacheProgram, ['--port', String(cachePort), '--save', 
 const replica = (port = 0) =>
   start(
     process.execPath,
-    ['--import', join(project, 'node_modules/tsx/dist/loader.mjs'), 'server.ts'],
+    ['server.ts'],
     {
       PORT: String(port),
       DRAIN_SECONDS: '1',

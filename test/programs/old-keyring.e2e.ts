@@ -16,7 +16,7 @@ import { openSuite } from './mirror/debian-archive.ts'
 import { bootstrapDebian } from './mirror/debian-image.ts'
 import { buildOptions, stepOf } from './mirror/testing/fixtures.ts'
 await buildStep(stepOf({ async build(work) { ${code} } }), buildOptions(process.argv[1]))`
-  const node = [process.execPath, '--import=tsx', '--input-type=module', '--eval', script, join(folder, 'a cache')]
+  const node = [process.execPath, '--input-type=module', '--eval', script, join(folder, 'a cache')]
   return runForText('env', [...prepareOldKeyring(folder), ...node])
 }
 

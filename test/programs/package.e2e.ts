@@ -1,7 +1,7 @@
 /**
- * andamio as an npm package: packed, installed into empty projects from the archive and from git, and run on Node 20
- * and 24, compared with this checkout. With `--lab`, a real lab is built from the archive, which needs root and a built
- * mirror. `npm run e2e -- package [--lab]`. The package from git contains the last commit.
+ * andamio as an npm package: packed, installed into empty projects from the archive and from git, and compared with
+ * this checkout. With `--lab`, a real lab is built from the archive, which needs root and a built mirror.
+ * `npm run e2e -- package [--lab]`. The package from git contains the last commit.
  */
 
 import assert from 'node:assert'
@@ -103,13 +103,9 @@ step('its types are those of the sources', async () => {
   assert(made === committed, '`npm run types` changes nothing')
 })
 
-const conda = join(scratch, 'node')
-const node24 = join(conda, 'bin/node')
-const nodes = [process.execPath, node24]
 let wanted: readonly string[]
 
 beforeAll(async () => {
-  await succeeds(scratch, ['micromamba', 'create', '--yes', '--prefix', conda, '--channel', 'conda-forge', 'nodejs=24'])
   wanted = await planOf(project, [process.execPath, checkout])
   assert(wanted.length > 100, `the checkout plans a lab (${wanted.length} resources)`)
 })
@@ -121,11 +117,9 @@ for (const [name, address] of [
 ] as const) {
   step(`installed from ${name}, up --check plans the same as the checkout`, async () => {
     const folder = await projectWith(name, address)
-    for (const node of nodes) {
-      const plan = await planOf(folder, [node, 'node_modules/.bin/andamio'])
-      const differ = [...plan.filter(line => !wanted.includes(line)), ...wanted.filter(line => !plan.includes(line))]
-      expect(differ, `differences on ${node}`).toEqual([])
-    }
+    const plan = await planOf(folder, ['node_modules/.bin/andamio'])
+    const differ = [...plan.filter(line => !wanted.includes(line)), ...wanted.filter(line => !plan.includes(line))]
+    expect(differ).toEqual([])
     expect((await run(folder, ['npx', 'andamio', 'drift', '--quiet'])).exit, 'exit status of drift').toBe(2)
     const { stdout } = await run(folder, ['npx', 'andamio', 'up', '--check'])
     assert(!/npx zx|playbooks\//.test(stdout), 'its output names no command of a checkout')
@@ -194,13 +188,13 @@ step("a project's playbook and role run, and the compiler checks them", async ()
     const hosts = eventsOf(stdout).flatMap(event => ('role' in event && event.role === 'load-log' ? [event.host] : []))
     expect([...new Set(hosts)], `hosts of the role on ${node} (${stderr.slice(-500)})`).toEqual(['worker1', 'worker2'])
   }
-  for (const node of nodes) await planned(node, 'site.mjs')
+  await planned(process.execPath, 'site.mjs')
 
   for (const name of ['site', 'load-log/role']) {
     const text = await readFile(join(installed, `${name}.mjs`), 'utf8')
     await writeFile(join(installed, `${name}.ts`), text.replace('role.mjs', 'role.ts'))
   }
-  await planned(node24, 'site.ts')
+  await planned(process.execPath, 'site.ts')
   const compilerOptions = {
     module: 'nodenext',
     target: 'es2023',

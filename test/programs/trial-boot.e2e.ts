@@ -18,7 +18,7 @@ async function tryAsUser(within: readonly string[]): Promise<string> {
   const program = `import { loadQemu, tryBoot } from './providers/local/qemu.ts'
 console.log((await tryBoot(await loadQemu(process.argv[1])))?.cause ?? 'booted')`
   const folder = await folderOf(join(user.home, '.cache/andamio'), qemuKernel)
-  return runScript(within, sh`node --import tsx --input-type module --eval ${program} ${folder}`)
+  return runScript(within, sh`node --input-type module --eval ${program} ${folder}`)
 }
 
 test("an ordinary user boots Debian's kernel", async () => {

@@ -1,4 +1,4 @@
-/** Keeps native hosts running for trials by hand, until it is interrupted: `npx tsx test/support/native-hosts.ts NAME...`. */
+/** Keeps native hosts running for trials by hand, until it is interrupted: `node test/support/native-hosts.ts NAME...`. */
 import { once } from 'node:events'
 import { say } from './log.ts'
 import { startNativeHosts } from './native-host.ts'

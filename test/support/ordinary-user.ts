@@ -29,7 +29,7 @@ export function useOrdinaryUser(compiled: readonly MirrorStep[], name?: string) 
 export const wholeMirror: readonly MirrorStep[] = [
   ...mirrorSteps,
   debianGo,
-  ...stepsForBase('docker.io/library/node:24-trixie-slim'),
+  ...stepsForBase('docker.io/library/node:26-trixie-slim'),
 ]
 
 /** `compiled` are parts of the mirror that the user gets from root's cache: they take long, and need no privilege. */

@@ -34,7 +34,7 @@ export const runPlaybookOf = (
 async function provideKernel(commit: string, folder: string): Promise<void> {
   const script = `const { folderOf } = await import('./mirror/step-key.ts'); const { kernel } = await import('./mirror/kernel.ts')
 console.log(await folderOf(${JSON.stringify(cacheFolder())}, kernel))`
-  const { stdout } = await run('npx', ['tsx', '--input-type=module', '--eval', script], { cwd: folder })
+  const { stdout } = await run(process.execPath, ['--input-type=module', '--eval', script], { cwd: folder })
   const signal = new AbortController().signal
   const ours = await buildStep(kernel, { cacheFolder: cacheFolder(), emit: () => undefined, signal })
   if (stdout.trim() === ours) return

@@ -34,7 +34,7 @@ export async function startFaultyProxy(target: number, port = 0): Promise<Faulty
       })
     }
     const relay = (from: Socket, to: Socket): void => {
-      from.on('data', data => {
+      from.on('data', (data: Buffer) => {
         if (silent && from === client) droppedPackets++
         if (silent || to.writableEnded) return
         to.write(data.subarray(0, Math.max(0, bytesLeft)))

@@ -1,5 +1,5 @@
 // @ts-check
-// Plain JavaScript, because `--help` runs before TypeScript is loaded; on Node 20 loading takes longer than the rest of
+// Plain JavaScript, because `--help` runs before TypeScript is loaded; loading takes longer than the rest of
 // `--help`.
 import { CommanderError, Option } from 'commander'
 import { listBuiltinInventories } from './option-list.mjs'

@@ -1,7 +1,7 @@
 /** Finds and imports a role that an inventory or a command line names. Its code runs with the user's privileges. */
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, statSync } from 'node:fs'
-import { createRequire, register as registerHooks } from 'node:module'
+import { createRequire, type ResolveHookSync, registerHooks } from 'node:module'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { AndamioError, usageError } from '../../errors.ts'
@@ -88,10 +88,10 @@ function resolveImport(name: string, folder: string): string | undefined {
 }
 
 /** `npm init` makes a CommonJS project, in which a `.ts` file could not import andamio. */
-const asModuleHook = `export async function resolve(specifier, context, next) {
-  const found = await next(specifier, context)
+const resolveAsModule: ResolveHookSync = (specifier, context, next) => {
+  const found = next(specifier, context)
   return found.url.endsWith('.ts') && !found.url.includes('/node_modules/') ? { ...found, format: 'module' } : found
-}`
+}
 
 let hasTypeScript = false
 
@@ -101,7 +101,7 @@ async function enableTypeScript(): Promise<void> {
   const api = resolveImport('tsx/esm/api', dirname(fileURLToPath(import.meta.url)))
   const { register } = await import(pathToFileURL(api ?? 'tsx').href)
   register()
-  registerHooks(`data:text/javascript,${encodeURIComponent(asModuleHook)}`)
+  registerHooks({ resolve: resolveAsModule })
   hasTypeScript = true
 }
 

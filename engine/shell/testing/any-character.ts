@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 /**
  * All characters of UTF-8, for `fc.string({ unit: anyCharacter })`. fast-check's own 'binary' is the same, but needs a

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test, vi } from 'vitest'
 import { quote } from '../quote.ts'
 import { whyNotReadOnly } from './read-only.ts'
@@ -40,15 +40,15 @@ describe('a script that only reads', () => {
       .tuple(fc.constantFrom(...scripts), fc.array(fc.constantFrom(...wraps), { maxLength: 4 }))
       .map(([script, around]) => around.reduce((inner, wrap) => wrap(inner), script))
 
-  test('detects a write at any depth', () => {
-    fc.assert(
+  test('detects a write at any depth', async () => {
+    await fc.assert(
       fc.property(nested(writes), script => whyNotReadOnly('sh -s', script) !== undefined),
       { numRuns: 2000 },
     )
   })
 
-  test('accepts a read at any depth', () => {
-    fc.assert(
+  test('accepts a read at any depth', async () => {
+    await fc.assert(
       fc.property(nested(reads), script => whyNotReadOnly('sh -s', script) === undefined),
       { numRuns: 1000 },
     )

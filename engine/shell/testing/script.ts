@@ -118,7 +118,7 @@ abstract class ScriptReader {
   }
 
   #arithmetic(): void {
-    for (let depth = 0; depth > 0 || !this.take('))'); ) {
+    for (let depth = 0; depth > 0 || !this.take('))');) {
       if (this.at >= this.source.length) this.fail('an unterminated arithmetic expansion')
       const char = this.source.charAt(this.at++)
       if (char === '(') depth++

@@ -1,7 +1,7 @@
 import { Command, CommanderError } from 'commander'
 
 // @ts-check
-// Plain JavaScript, because it runs before TypeScript is loaded, which on Node 20 takes longer than all else that `--help` does.
+// Plain JavaScript, because it runs before TypeScript is loaded, which takes longer than all else that `--help` does.
 /**
  * @typedef {{ lab?: string, config?: string, server?: string, plainText?: boolean, force?: boolean, json?: boolean }} Flags
  * @typedef {{ node: string, words: string[], flags: Flags }} Call

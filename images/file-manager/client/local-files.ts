@@ -85,7 +85,5 @@ function expressionOf(token: string): string {
     const set = token.slice(not ? 2 : 1, -1)
     return `[${not ? '^' : ''}${set.replace(/[\\\]^[]/g, '\\$&')}]`
   }
-  return escapeRegExp(token.startsWith('\\') && token.length > 1 ? token.slice(1) : token)
+  return RegExp.escape(token.startsWith('\\') && token.length > 1 ? token.slice(1) : token)
 }
-
-const escapeRegExp = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|/]/g, '\\$&')

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { isPattern, matcher } from './local-files.ts'
 import { progressLine, Rate } from './people.ts'
@@ -22,9 +22,9 @@ describe('splitting a line into words', () => {
     expect(() => parseWords('upload "two words')).toThrow('the quote " is not closed')
   })
 
-  test('returns any name that was quoted', () => {
+  test('returns any name that was quoted', async () => {
     const name = fc.string({ unit: 'grapheme', minLength: 1 }).filter(text => !/[\n\r]/.test(text))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(name, { minLength: 1 }), names => {
         expect(texts(names.map(each => quoted(each)).join(' '))).toEqual(names)
         expect(texts(names.map(each => `"${quoted(each, '"')}"`).join(' '))).toEqual(names)

@@ -32,7 +32,7 @@ function unlessMissing(error: NodeJS.ErrnoException): undefined {
 /** Writes all of the buffers, starting at `position`. */
 export async function writeAll(fd: number, buffers: readonly Buffer[], position: number): Promise<void> {
   let at = position
-  for (let left = after(buffers, 0); left.length > 0; ) {
+  for (let left = after(buffers, 0); left.length > 0;) {
     const { bytesWritten } = await writev(fd, left, at)
     at += bytesWritten
     left = after(left, bytesWritten)

@@ -69,18 +69,7 @@ test.runIf(needs('root'))('reports a write error even if another process has cal
     console.log(JSON.stringify({ other, again, ours: await lost(one, 0), later: await lost(another, 1) }))
     sync.close()`,
   )
-  const child = spawn('unshare', [
-    '--mount',
-    'sh',
-    '-ec',
-    lossy,
-    'sh',
-    disk,
-    process.execPath,
-    '--import',
-    'tsx',
-    program,
-  ])
+  const child = spawn('unshare', ['--mount', 'sh', '-ec', lossy, 'sh', disk, process.execPath, program])
   const [out, err] = [text(child.stdout), text(child.stderr)]
   await once(child, 'close')
   expect([await out, await err]).toEqual([`${JSON.stringify({ other: 1, again: 0, ours: true, later: true })}\n`, ''])

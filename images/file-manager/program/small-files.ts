@@ -118,7 +118,7 @@ export class FileThread implements SmallFiles {
       if (this.#waiting.length === 0) worker.unref()
     })
     let why = 'it has ended'
-    worker.on('error', error => {
+    worker.on('error', (error: Error) => {
       why = error.message
     })
     worker.on('exit', () => {

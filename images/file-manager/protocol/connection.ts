@@ -41,7 +41,7 @@ export class Connection {
       data: (id, piece) => this.#whole(() => receiver.data(id, piece)),
     })
     socket.setNoDelay(true)
-    socket.on('data', chunk => this.#receive(chunk))
+    socket.on('data', (chunk: Buffer) => this.#receive(chunk))
     socket.on('drain', () => this.#listen())
     socket.on('end', () => this.close(lost('the other side has closed the connection')))
     socket.on('error', error => this.close(lost(`the connection broke: ${error.message}`)))

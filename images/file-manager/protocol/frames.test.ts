@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import {
   type ControlKind,
@@ -104,8 +104,8 @@ describe('frames', () => {
     expect(pieces.slice(0, 2)).toEqual([16_374, 16_384])
   })
 
-  test('from arbitrary bytes are either read or refused with a FileManagerError', () => {
-    fc.assert(
+  test('from arbitrary bytes are either read or refused with a FileManagerError', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 64 }), { maxLength: 8 }), chunks => {
         try {
           const { frames } = reader()

@@ -120,7 +120,7 @@ export class PartReader {
 
   /** Fills all of `into`. Throws `bad-message` if the stream ends before. */
   async fill(into: Buffer): Promise<Buffer> {
-    for (let filled = 0; filled < into.length; ) {
+    for (let filled = 0; filled < into.length;) {
       const [piece] = this.#pieces
       if (piece === undefined) {
         const more = await this.#read()

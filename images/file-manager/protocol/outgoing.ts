@@ -57,7 +57,7 @@ export class Outgoing {
 
   /** Sends `content` in as many frames as necessary. It may be changed when the promise resolves. */
   async write(content: Uint8Array): Promise<void> {
-    for (let at = 0; at < content.length; ) {
+    for (let at = 0; at < content.length;) {
       const size = await this.reserve(content.length - at)
       const framed = Buffer.allocUnsafe(headerSize + size)
       framed.set(content.subarray(at, at + size), headerSize)

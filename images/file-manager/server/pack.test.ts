@@ -158,7 +158,7 @@ describe('a pack', () => {
       control: (kind, id, payload) => void received.push([kind, id, payload.toString()]),
       data: () => undefined,
     })
-    socket.on('data', chunk => reader.push(chunk))
+    socket.on('data', (chunk: Buffer) => reader.push(chunk))
     socket.write(controlFrame('hello', 0, { versions: [2], role: 'client', token: made.clientToken }))
     const [request] = packOf([['a', Buffer.alloc(10)]])
     for (let id = 1; id <= 65; id++) socket.write(controlFrame('request', id, request))

@@ -53,7 +53,7 @@ const together = { files: 64, bytes: 64 * 1024 }
 export async function sendFiles(storage: Storage, exchange: Exchange<'fetch'>): Promise<string> {
   const { names } = exchange.request
   let [bytes, failed] = [0, 0]
-  for (let next = 0; next < names.length; ) {
+  for (let next = 0; next < names.length;) {
     exchange.throwIfCancelled()
     const refused: (FileManagerError | undefined)[] = []
     const paths = names.slice(next, next + together.files).map((name, i) => {

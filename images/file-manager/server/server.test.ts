@@ -30,7 +30,7 @@ describe('a server', () => {
     await Promise.all(names.map(name => put(opened, name, Buffer.from(name))))
     const listed: string[] = []
     let pages = 0
-    for (let after: string | undefined; ; ) {
+    for (let after: string | undefined; ;) {
       const { files, next } = await opened.request({ type: 'list', limit: 140, ...(after !== undefined && { after }) })
       listed.push(...files.map(({ name }) => name))
       expect(files.every(({ name, size }) => size === Buffer.byteLength(name))).toBe(true)

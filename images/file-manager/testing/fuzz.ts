@@ -31,7 +31,7 @@ export async function sendMutated(random: Random, socket: Socket, hello: object)
   frames.push(controlFrame('ping', 0))
   const closed = once(socket, 'close')
   // Some clients close at once; others wait until the server has answered everything, or closes after an error.
-  if (random.chance(0.7)) socket.on('data', chunk => isPong(chunk) && socket.end())
+  if (random.chance(0.7)) socket.on('data', (chunk: Buffer) => isPong(chunk) && socket.end())
   socket.on('error', () => undefined)
   socket.resume()
   const all = Buffer.concat(frames)

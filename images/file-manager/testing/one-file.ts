@@ -9,9 +9,7 @@ const bundleOptions = {
   bundle: true,
   platform: 'node',
   format: 'esm',
-  target: 'node20',
-  // The bundle is JavaScript: as on a Node that loads TypeScript itself, it needs no loader.
-  define: { 'process.features': JSON.stringify({ typescript: 'transform' }) },
+  target: 'node26',
   external: ['tsx/esm/api'],
   // CommonJS packages load Node's modules with this `require`.
   banner: {

@@ -11,7 +11,7 @@ export class Program {
 
   /** `file` is a bundle made by `bundleProgram`; without it, the sources run. */
   constructor(name: 'broker' | 'server', args: readonly string[], file?: string) {
-    const program = file === undefined ? ['--import', 'tsx', main(name)] : [file]
+    const program = [file ?? main(name)]
     // As in the image.
     const env = {
       ...process.env,

@@ -42,7 +42,7 @@ export async function collectResponses(socket: Socket, parts: readonly Buffer[])
   })
   reader.greeted = true
   const complete = new Promise<void>((resolve, reject) => {
-    socket.on('data', chunk => {
+    socket.on('data', (chunk: Buffer) => {
       reader.push(chunk)
       if (received.length >= expectedFrames) resolve()
     })

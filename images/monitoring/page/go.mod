@@ -1,3 +1,3 @@
 module monitoring-page
 
-go 1.25
+go 1.27.0

@@ -30,7 +30,9 @@ export class ScriptedServer {
 
   private constructor() {
     this.#server = createSecureServer({ cert: identity.certificate, key: identity.key })
-    this.#server.on('stream', (stream, headers) => this.#respond(stream, `${headers[':method']} ${headers[':path']}`))
+    this.#server.on('stream', (stream: ServerHttp2Stream, headers) =>
+      this.#respond(stream, `${headers[':method']} ${headers[':path']}`),
+    )
   }
 
   static async start(): Promise<ScriptedServer> {

@@ -111,8 +111,6 @@ function findFixedParts(text: string, other: string): readonly string[] {
   return /\w{2}/.test(fixed.join('')) ? fixed : []
 }
 
-const escapeRegExp = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&')
-
 /**
  * Takes each generated word from the live text, so that the rest of a URL or a configuration file can still change.
  * Undefined if one is not found.
@@ -120,7 +118,7 @@ const escapeRegExp = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|]/
 function keepWords(text: string, other: string, live: string): string | undefined {
   const fixed = findFixedParts(text, other)
   if (fixed.length === 0) return live
-  const withGaps = (gap: string): RegExp => new RegExp(`^${fixed.map(escapeRegExp).join(`(${gap})`)}$`)
+  const withGaps = (gap: string): RegExp => new RegExp(`^${fixed.map(RegExp.escape).join(`(${gap})`)}$`)
   const generated = withGaps(word).exec(text)?.slice(1) ?? []
   let result = ''
   let rest = live
@@ -144,12 +142,12 @@ function keepWords(text: string, other: string, live: string): string | undefine
 function findWord(live: string, before: string, after: string): RegExpExecArray | undefined {
   const findAll = (pattern: string): readonly RegExpExecArray[] => [...live.matchAll(new RegExp(pattern, 'gm'))]
   for (const context of [before, before.slice(before.trimEnd().lastIndexOf('\n') + 1)]) {
-    const [match] = findAll(`^${escapeRegExp(context)}(${word})`)
+    const [match] = findAll(`^${RegExp.escape(context)}(${word})`)
     if (match) return match
   }
   const isUrl = before.endsWith(':') && after.startsWith('@')
   const [key] = /\w+[^\w\n]+$/.exec(before) ?? []
-  const matches = isUrl ? findAll(`:(?!//)(${word})(?=@)`) : key ? findAll(`\\b${escapeRegExp(key)}(${word})`) : []
+  const matches = isUrl ? findAll(`:(?!//)(${word})(?=@)`) : key ? findAll(`\\b${RegExp.escape(key)}(${word})`) : []
   return matches.length === 1 ? matches[0] : undefined
 }
 

@@ -1,7 +1,7 @@
 /** Finds what the API server would refuse. */
 
 import { isIPv4 } from 'node:net'
-import { type OutputUnit, type Schema, validate } from '@cfworker/json-schema'
+import { type OutputUnit, type SchemaObject as Schema, Validator } from '@cfworker/json-schema'
 import { errorIf } from '../../../engine/errors.ts'
 import { overlaps } from '../../../engine/state/subnet.ts'
 import { closest } from '../../../engine/suggest.ts'
@@ -9,7 +9,7 @@ import { kindOf } from '../../../kube/api/kinds.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import type { Declared } from '../../../kube/manifest/catalog.ts'
 import { parseQuantity } from '../../../kube/manifest/quantity.ts'
-import { type FieldPath, fieldAt } from '../../../kube/manifest/read/parsed.ts'
+import { type FieldPath, fieldAt, isMapping } from '../../../kube/manifest/read/parsed.ts'
 import { containerFields, fieldsAt, podFields, rootOf, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { mappingAt, matches, podLabelsOf } from '../../../kube/manifest/selectors.ts'
 import type { Finding } from './finding.ts'
@@ -19,15 +19,39 @@ import type { Violation } from './wording/fields.ts'
 /** A `doubtful` violation depends on cluster settings or defaults. */
 type Fault = readonly [path: FieldPath, violation: Violation, certainty?: 'doubtful']
 
-export function findInvalidFields(
-  declared: Declared,
+/** Returns the check for the objects of one kind. */
+export function createFieldCheck(
   schema: Schema,
   definitions: Definitions,
   serviceSubnet: string,
-): readonly Finding[] {
+): (declared: Declared) => readonly Finding[] {
+  const validate = createValidation(schema, definitions)
+  const schemaOf = (path: FieldPath): Schema => schemaAt(schema, path, definitions)
+  return declared => {
+    const problems = validate(declared.object).flatMap(error => explain(error, declared.object, schemaOf))
+    return toFindings(declared, problems, serviceSubnet)
+  }
+}
+
+const origin = 'https://kubernetes.invalid/'
+
+/** The validator indexes each schema that it gets, so it gets only those that `root` leads to. */
+function createValidation(root: Schema, definitions: Definitions): (object: AnyObject) => readonly OutputUnit[] {
+  const validator = new Validator(root, { defaultDraft: '7', shortCircuit: false, retrievalURI: origin })
+  const names = new Set(listReferences(root))
+  for (const name of names) {
+    const schema = definitions[name] ?? {}
+    validator.addSchema(schema, { retrievalURI: origin + name })
+    for (const other of listReferences(schema)) names.add(other)
+  }
+  return object => validator.validate(object).errors
+}
+
+const listReferences = ({ $ref, properties = {}, items, additionalProperties }: Schema): readonly string[] =>
+  $ref ? [$ref] : [...Object.values(properties), items, additionalProperties].filter(isMapping).flatMap(listReferences)
+
+function toFindings(declared: Declared, problems: Fault[], serviceSubnet: string): readonly Finding[] {
   const { object } = declared
-  const { errors } = validate(object, schema, '7', definitions, false)
-  const problems = errors.flatMap(error => explain(error, object, path => schemaAt(schema, path, definitions)))
   // A misspelled or misplaced field would also fail the checks below.
   if (problems.length === 0)
     problems.push(...checkPod(object), ...(rules[kindOf(object)]?.(object, serviceSubnet) ?? []))
@@ -64,7 +88,7 @@ const essentialFields = [
 
 /** Errors that only wrap others have no explanation. */
 function explain(
-  { keyword, instanceLocation, error }: OutputUnit,
+  { keyword, instanceLocation, params }: OutputUnit,
   object: AnyObject,
   schemaOf: (path: FieldPath) => Schema,
 ): Fault[] {
@@ -81,7 +105,7 @@ function explain(
   const schema = schemaOf(path)
   switch (keyword) {
     case 'required': {
-      const [, name = ''] = /"(.*)"/.exec(error) ?? []
+      const name = String(params?.missingProperty)
       const example = `${name}: ${schemaOf([...path, name]).enum?.[0] ?? '...'}`
       const problem = [[...path, name], { kind: 'missing', example }] as const
       const isEssential = essentialFields.includes(name) || (name === 'name' && path.at(-2) === 'env')

@@ -1,7 +1,7 @@
 /** Lints the objects of a lab before it has a cluster. */
 
 import { isIPv4 } from 'node:net'
-import type { Schema } from '@cfworker/json-schema'
+import type { SchemaObject as Schema } from '@cfworker/json-schema'
 import { isCustom } from '../../../kube/api/kinds.ts'
 import { type Catalog, type Declared, indexBy } from '../../../kube/manifest/catalog.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
@@ -12,7 +12,7 @@ import { findAutoscalersWithoutRequests } from './autoscalers.ts'
 import { findDatabaseProblems } from './databases.ts'
 import type { Finding } from './finding.ts'
 import { findGatewayProblems, findHostClashes } from './gateway-routes.ts'
-import { findInvalidFields } from './invalid-fields.ts'
+import { createFieldCheck } from './invalid-fields.ts'
 import { findMisdirectedProbes } from './listening-ports.ts'
 import { findUnresolved } from './missing-references.ts'
 import { addOldAddresses, findOldAddresses, isInNetworks } from './old-addresses.ts'
@@ -63,11 +63,11 @@ export function lint(
   const unknown: Declared[] = []
   for (const ofKind of indexBy(objects, ({ ref }) => [`${ref.apiVersion} ${ref.kind}`]).values()) {
     const schema = findSchema(ofKind[0] as Declared, catalog, definitions)
+    const check = schema && createFieldCheck(schema, definitions ?? {}, serviceSubnet)
     for (const declared of ofKind)
-      if (!schema) unknown.push(declared)
+      if (!check) unknown.push(declared)
       // Skip templates that will be rendered again: they still contain placeholders.
-      else if (isApp(declared) || !('render' in declared))
-        invalid.push(...findInvalidFields(declared, schema, definitions ?? {}, serviceSubnet))
+      else if (isApp(declared) || !('render' in declared)) invalid.push(...check(declared))
   }
   const oldAddresses = findOldAddresses(objects.filter(isApp), buildOf, { hosts, controlPlane, serviceSubnet }).filter(
     ({ text }) => !knownTexts.includes(text) && !isInNetworks(text, outsideNetworks),

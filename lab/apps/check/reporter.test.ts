@@ -302,7 +302,7 @@ describe('images', () => {
 
   test.each([
     ['node:20-alpine', 'node:24-slim'],
-    ['node', 'node:24'],
+    ['node', 'node:26'],
     ['python:3.9', 'python:3.11'],
     ['python:3.12-slim', 'python:3.13-slim'],
     ['busybox:1.37', 'debian:13'],

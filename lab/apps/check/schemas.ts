@@ -1,6 +1,6 @@
 /** JSON schemas of kinds: from the OpenAPI document of Kubernetes (scripts/schemas.ts), and from CRDs. */
 import { existsSync, readFileSync } from 'node:fs'
-import type { Schema } from '@cfworker/json-schema'
+import type { SchemaObject as Schema } from '@cfworker/json-schema'
 import { quantityPattern } from '../../../kube/manifest/quantity.ts'
 import { fieldAt, isMapping } from '../../../kube/manifest/read/parsed.ts'
 import { stringsAt } from '../../../kube/manifest/references.ts'

@@ -2,7 +2,7 @@
 import { createHash, createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Parser } from 'tar'
+import { entries } from 'tar'
 import { expect, it } from 'vitest'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { controlPlaneSection, readBackup, readSection } from '../../../kube/backup/archive.ts'
@@ -22,15 +22,10 @@ it.each(listBackups())(
     const backup = await readBackup(fixture('backup.tar.age'), await readKey(join(folder, 'key')))
     expect(backup).toMatchObject({ lab: 'own', kubernetesVersion })
 
-    const entries: Promise<[string, Buffer]>[] = []
-    const parser = new Parser({
-      strict: true,
-      onReadEntry: entry => entries.push(entry.concat().then(content => [entry.path, content])),
-    })
+    const files = new Map(backup.state)
     for (const name of [controlPlaneSection, ...backup.volumes.map(archiveSectionOf)])
-      for await (const chunk of readSection(backup, name)) parser.write(Buffer.from(chunk))
-    parser.end()
-    const files = new Map([...(await Promise.all(entries)), ...backup.state])
+      for await (const entry of entries(readSection(backup, name), { strict: true }))
+        files.set(entry.path, Buffer.from(await entry.bytes()))
     const read = (path: string): Buffer => files.get(path) ?? expect.unreachable(`${path} is missing`)
 
     const snapshot = read('control-plane/snapshot.db')

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 const group = fc.constantFrom('web', 'db', 'a_b', 'south', 'north', 'k8s-nodes', 'Big', 'last')
 const host = fc.oneof(
@@ -216,9 +216,9 @@ const inventoryFolder: fc.Arbitrary<Readonly<Record<string, string>>> = fc
   })
 
 /** Random folders with inventories and variables, the same for the same seed. */
-export const inventoryFolders = (count: number, seed: number): readonly Readonly<Record<string, string>>[] =>
+export const inventoryFolders = (count: number, seed: number): Promise<readonly Readonly<Record<string, string>>[]> =>
   fc.sample(inventoryFolder, { numRuns: count, seed })
 
 /** Random texts of inventories, the same for the same seed. */
-export const inventories = (kind: 'INI' | 'YAML', count: number, seed: number): readonly string[] =>
+export const inventories = (kind: 'INI' | 'YAML', count: number, seed: number): Promise<readonly string[]> =>
   fc.sample(kind === 'INI' ? iniInventory : yamlInventory, { numRuns: count, seed })

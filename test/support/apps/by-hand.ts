@@ -11,7 +11,7 @@ require('node:http').createServer((_, response) => response.end(message)).listen
 process.on('SIGTERM', () => process.exit())
 `
 
-export const dockerfile = 'FROM node:24-trixie-slim\nCOPY server.js /\nCMD ["node", "/server.js"]\n'
+export const dockerfile = 'FROM node:26-trixie-slim\nCOPY server.js /\nCMD ["node", "/server.js"]\n'
 
 /** A small app as it is written for minikube. */
 export const filesOfSample = (name: string, nodePort: number) => ({
@@ -79,7 +79,7 @@ buildah() { command buildah --root "$work/store" --runroot "$work/run" --storage
 printf %s ${access.ca} >certs/ca.crt
 printf %s ${dockerfile} >app/Dockerfile
 printf %s ${access.password.reveal()} | buildah login --cert-dir certs -u ${labRegistry.user} --password-stdin "$registry"
-buildah tag "$(buildah pull -q --cert-dir certs ${base.replace(labRegistry.name, registry)})" docker.io/library/node:24-trixie-slim`)
+buildah tag "$(buildah pull -q --cert-dir certs ${base.replace(labRegistry.name, registry)})" docker.io/library/node:26-trixie-slim`)
     await byHand.deploy(sourceOf('warm-up'))
     return byHand
   }

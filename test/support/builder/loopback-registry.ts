@@ -111,6 +111,6 @@ export async function buildAs(
   folder: string,
   { name, mirror }: LoopbackRegistry,
 ): Promise<Built> {
-  const script = sh`node --import tsx --input-type=module --eval ${buildScript} ${folder} ${name} ${mirror}`
+  const script = sh`node --input-type=module --eval ${buildScript} ${folder} ${name} ${mirror}`
   return JSON.parse(await runScript(within, script))
 }

@@ -1,9 +1,6 @@
 // The part of `up` that installs Kubernetes and crictl, without a cluster.
-import { tsImport } from 'tsx/esm/api'
 import { playbook } from '../../../playbooks/lib/playbook.mjs'
-
-/** @type {typeof import('../../../roles/kubernetes/role.ts')} */
-const { orReleased } = await tsImport('../../../roles/kubernetes/role.ts', import.meta.url)
+import { orReleased } from '../../../roles/kubernetes/role.ts'
 
 await playbook(
   'kubernetes',

@@ -20,8 +20,8 @@ import { say } from '../log.ts'
 /** The name of an image that the mirror makes, or another name for one. */
 export type StandIn = string | { readonly name: string; readonly like: string }
 
-export const goImage = 'golang:1.26-alpine'
-export const nodeImage = 'node:24-trixie-slim'
+export const goImage = 'golang:1.27-alpine'
+export const nodeImage = 'node:26-trixie-slim'
 
 /** Adds the base images of the default lab, and these, to the store of a docker-registry. Each is built once. */
 export async function addBaseImages(store: string, cacheFolder: string, more: readonly StandIn[] = []): Promise<void> {

@@ -2,7 +2,7 @@
  * A poor line in front of HTTPS servers: a round trip takes 400 ms, and one request in ten gets a 503. Only the TCP
  * handshake is not delayed, which would need netem.
  *
- *   node --import tsx poor-line.ts FOLDER PORT_OFFSET ADDRESS:PORT ...
+ *   node poor-line.ts FOLDER PORT_OFFSET ADDRESS:PORT ...
  *
  * Each server listens on its port plus the offset. FOLDER has server.crt and server.key. Prints each failed request.
  */

@@ -109,7 +109,7 @@ export async function startSecondUpstream({
     return server
   }
   const runScript = (file: URL, ...args: readonly string[]) => [
-    ...[process.execPath, '--import', 'tsx', fileURLToPath(file)],
+    ...[process.execPath, fileURLToPath(file)],
     ...[folder, ...args],
   ]
   const portOffset = hasPoorLine ? 10_000 : 0

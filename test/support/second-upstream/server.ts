@@ -1,7 +1,7 @@
 /**
  * Package servers under upstream's names, and the DNS for them and the registry, in the lab's namespace.
  *
- *   node --import tsx server.ts FOLDER ADDRESS PORT REGISTRY_ADDRESS BEYOND
+ *   node server.ts FOLDER ADDRESS PORT REGISTRY_ADDRESS BEYOND
  *
  * FOLDER has a folder for each package host, server.crt and server.key. Prints each request as a line `HOST PATH`.
  */

@@ -13,7 +13,7 @@ export async function runApart(commands: string, test: string): Promise<number> 
   const scratch = await mkdtemp(join(tmpdir(), 'uutils-'))
   try {
     const apart = ['--mount', '--uts', '--net', '--propagation', 'private', 'sh', '-c', setup, 'sh', scratch, commands]
-    const child = spawn('unshare', [...apart, process.execPath, '--import', 'tsx', 'test/run.ts', test, scratch], {
+    const child = spawn('unshare', [...apart, process.execPath, 'test/run.ts', test, scratch], {
       cwd: project,
       stdio: 'inherit',
     })

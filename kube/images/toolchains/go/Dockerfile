@@ -1,5 +1,5 @@
 # Compiles a package of the Go module in the build context. /out is the build context of the image.
-FROM golang:1.26-alpine AS build
+FROM golang:1.27-alpine AS build
 COPY . /src
 ARG PACKAGE
 ARG PROGRAM

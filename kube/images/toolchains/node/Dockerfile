@@ -1,5 +1,5 @@
 # A small root file system with Node and a shell. The files in /out are added to the build context of the image.
-FROM node:24-trixie-slim AS build
+FROM node:26-trixie-slim AS build
 COPY gather.sh /
 RUN sh /gather.sh /out/node
 

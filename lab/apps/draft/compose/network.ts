@@ -111,7 +111,7 @@ export function renameHosts(value: string, { renamed }: ServiceContext, variable
 
 /** Whether a text has this host name as a word, and not as a part of a longer name or of a path. */
 export const mentionsHost = (text: string, host: string): boolean =>
-  new RegExp(`(?<![\\w.-]|[^/]/)${host.replace(/[^\w-]/g, '\\$&')}(?![\\w-])`).test(text)
+  new RegExp(`(?<![\\w.-]|[^/]/)${RegExp.escape(host)}(?![\\w-])`).test(text)
 
 /** Maps each forbidden host name to its first occurrence (`file:line`) in each project file. */
 export function findHostUses(root: string, hosts: readonly string[]): ReadonlyMap<string, readonly string[]> {

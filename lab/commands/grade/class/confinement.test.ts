@@ -1,5 +1,5 @@
 import { readdirSync } from 'node:fs'
-import { create } from 'tar'
+import { createSync } from 'tar'
 import { expect, test } from 'vitest'
 import type { Files } from '../../../../engine/testing/files.ts'
 import { writeFolder } from '../../../../engine/testing/scratch.ts'
@@ -50,7 +50,7 @@ test.each<[Files, string]>([
 })
 
 test('looks into packed subcharts', () => {
-  const pack = (files: Files) => create({ cwd: writeFolder(files), gzip: true, sync: true }, ['a']).read() as Buffer
+  const pack = (files: Files) => Buffer.concat([...createSync({ cwd: writeFolder(files), gzip: true }, ['a'])])
   const nest = (schema: object) => {
     const inner = pack({ 'a/Chart.yaml': '', 'a/values.schema.json': JSON.stringify(schema) })
     return writeFolder({ 'charts/a.tgz': pack({ 'a/charts/b.tgz': inner }) })

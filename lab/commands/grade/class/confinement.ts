@@ -3,7 +3,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import { Parser } from 'tar'
+import { entriesSync } from 'tar'
 import { parseAllDocuments, parseDocument, visit } from 'yaml'
 import * as z from 'zod'
 import { isFolder } from '../../../../kube/images/context.ts'
@@ -119,26 +119,18 @@ function checkSchemas(path: string, content: Buffer, budget: { bytes: number }):
     if (reference) throw new NotGraded(`${path} names ${reference}, which is not a part of that schema`)
     return
   }
-  const members: { readonly name: string; readonly chunks: Buffer[] }[] = []
+  const members: { readonly name: string; readonly content: Buffer }[] = []
   try {
     const archive = gunzipSync(content, { maxOutputLength: budget.bytes })
     budget.bytes -= archive.length
-    // The parser would unpack it again, without a limit.
-    if (archive.readUint16BE() === 0x1f8b) throw new Error('it is compressed twice')
-    new Parser({
-      strict: true,
-      zstd: false,
-      filter: name => mayHaveSchema.test(name),
-      onReadEntry(entry) {
-        const chunks: Buffer[] = []
-        members.push({ name: entry.path, chunks })
-        entry.on('data', chunk => chunks.push(chunk))
-      },
-    }).end(archive)
+    // An archive that is compressed twice would get around the limit.
+    const options = { strict: true, maxDecompressionRatio: 0, filter: (name: string) => mayHaveSchema.test(name) }
+    for (const entry of entriesSync(archive, options))
+      members.push({ name: entry.path, content: Buffer.from(entry.arrayBuffer()) })
   } catch (error) {
     throw new NotGraded(`${path} cannot be unpacked: ${(error as Error).message}`)
   }
-  for (const { name, chunks } of members) checkSchemas(`${path}/${name}`, Buffer.concat(chunks), budget)
+  for (const { name, content } of members) checkSchemas(`${path}/${name}`, content, budget)
 }
 
 /** Helm resolves a relative reference from the root of the file system, unless the schema has a URL as its `$id`. */

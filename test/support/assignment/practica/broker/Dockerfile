@@ -1,4 +1,4 @@
-FROM node:24-trixie-slim
+FROM node:26-trixie-slim
 COPY fileManager.mjs /app/
 EXPOSE 32002
 CMD exec node /app/fileManager.mjs broker
