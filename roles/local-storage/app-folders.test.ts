@@ -1,3 +1,5 @@
+import { execFileSync } from 'node:child_process'
+import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { usePrivateRoot } from '../../engine/resources/testing/private-root.ts'
@@ -47,6 +49,7 @@ describe('on a host', () => {
 
   test('a volume is filled once, on its own node', async () => {
     const [path, from] = ['/mnt/volumes/shop.files', writeFolder({ 'customers/list.csv': 'Ana' })]
+    execFileSync('mkfifo', [join(from, 'left-by-a-program')])
     const filled = [{ host: 'worker1', path, from }]
     expect(foldersFor([volumeAt(path)], filled, 'worker2')).toEqual([])
     await runAsPredicted(root(), ...foldersFor([volumeAt(path)], filled))
@@ -54,6 +57,14 @@ describe('on a host', () => {
     expect(await run(`cat ${file}; stat -c ' %a' ${file}`)).toMatch(/^Ana 666\b/)
     await run(`rm ${file}`)
     expect(await runAsPredicted(root(), ...foldersFor([volumeAt(path)], filled))).toEqual([])
+  })
+
+  test('a source that is a link gives the files behind it', async () => {
+    const app = writeFolder({ 'seed-2027/list.csv': 'Ana' })
+    symlinkSync('seed-2027', join(app, 'data'))
+    const filled = [{ host: 'worker1', path: '/mnt/volumes/shop.linked', from: join(app, 'data') }]
+    await runAsPredicted(root(), ...foldersFor([], filled))
+    expect(await run('cat /mnt/volumes/shop.linked/list.csv')).toBe('Ana')
   })
 
   test('a volume whose source is missing starts empty', async () => {

@@ -1,5 +1,5 @@
 /** The folders that the volumes of apps need on a worker. One that exists is never changed. */
-import { existsSync } from 'node:fs'
+import { existsSync, realpathSync } from 'node:fs'
 import { dirname, resolve } from 'node:path/posix'
 import type { CreateStats, ReadEntry } from 'tar'
 import type { RoleView } from '../../engine/play/roles/role.ts'
@@ -85,7 +85,7 @@ const filledFolder = ({ path, from }: FilledFolder): Resource<true> => ({
       // A database leaves its socket in its folder.
       const filter = (_: string, stat: CreateStats | ReadEntry): boolean =>
         'isFile' in stat && (stat.isFile() || stat.isDirectory() || stat.isSymbolicLink())
-      const stdin = () => create({ cwd: from, strict: true, filter }, ['.'])
+      const stdin = () => create({ cwd: realpathSync(from), strict: true, filter }, ['.'])
       await on.run(sh`tar -x --no-same-owner -C ${partial}`, { what, stdin, timeoutSeconds: uploadSeconds })
     }
     const finish = sh`chmod -R a+rwX,u-s,g-s ${partial}; sync -f ${partial}; mv -T ${partial} ${path}`
