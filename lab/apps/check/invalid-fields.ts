@@ -95,7 +95,7 @@ function explain(
   const path = instanceLocation
     .split('/')
     .slice(1)
-    .map(step => decodeURI(step).replaceAll('~1', '/').replaceAll('~0', '~'))
+    .map(step => decodeURIComponent(step).replaceAll('~1', '/').replaceAll('~0', '~'))
   // The validator also counts a known field as additional if its value is invalid.
   if (keyword === 'false' && !Object.hasOwn(schemaOf(path.slice(0, -1)).properties ?? {}, String(path.at(-1))))
     return [[path, explainUnknown(path, schemaOf)]]
