@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { countStreamed } from '../../../engine/process/heap.mjs'
 import { FileManagerError } from './errors.ts'
 import { type ControlKind, controlFrame, creditFrame, FrameReader, headerSize, writeHeader } from './frames.ts'
 import { flow } from './limits.ts'
@@ -80,6 +81,7 @@ export class Connection {
     const size = framed.length - headerSize
     if (this.#why !== undefined) return Promise.resolve()
     writeHeader(framed, 'data', id, size)
+    countStreamed(size)
     return new Promise(resolve => {
       this.#write(framed, () => {
         this.reserve(-size)
@@ -153,6 +155,7 @@ export class Connection {
   }
 
   #receive(chunk: Buffer): void {
+    countStreamed(chunk.length)
     this.heardAt = performance.now()
     try {
       this.#reader.push(chunk)
