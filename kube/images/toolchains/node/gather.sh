@@ -21,6 +21,9 @@ for name in sh bash awk basename cat chmod cp cut date dd df diff dirname du ech
 done
 # Last, so that Node keeps its own version of a library that a tool loads too.
 copy_program node
+# conda-forge's copy has 20 MB of debugging symbols.
+cp -L /usr/lib/*/libstdc++.so.6 "$root/usr/lib"
+LD_LIBRARY_PATH=$root/usr/lib "$root/usr/bin/node" --eval ''
 
 printf '%s\n' root:x:0:0::/:/bin/sh app:x:10001:10001::/:/bin/sh >"$root/etc/passwd"
 printf '%s\n' root:x:0: app:x:10001: >"$root/etc/group"
