@@ -4,7 +4,7 @@ import { pythonEnvironment } from '../../engine/play/testing/python.ts'
 import { runForText } from '../../engine/process/testing/children.ts'
 
 /** ansible-core has neither sysctl nor mount, so this collection is extracted from the full `ansible` package. */
-const collections = { requirement: 'ansible==12.3.0', only: 'ansible_collections/ansible/posix/' }
+const collections = { requirement: 'ansible==15.1.0', only: 'ansible_collections/ansible/posix/' }
 
 export interface PeersEnvironment {
   /** Folder with the executables of the compared tools. */

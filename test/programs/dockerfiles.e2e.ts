@@ -285,7 +285,7 @@ step('errors name the line of the Dockerfile', async () => {
 })
 
 step('a second build has nothing to do', async () => {
-  for (const name of ['notes', 'heredocs', 'guestbook', 'node', 'go']) {
+  for (const name of ['notes', 'heredocs', 'guestbook', 'node-26', 'go-1.27']) {
     const began = performance.now()
     const { tag, bases = [] } = imageContext(name, 'linux/amd64', join(folder, name))
     const took = performance.now() - began

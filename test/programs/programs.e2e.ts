@@ -23,7 +23,7 @@ const pythonSuites = [
   {
     folder: 'ml-serving/testing',
     requirements: '../gateway/requirements.txt',
-    extra: ['numpy==2.6.0', 'httpx2==2.18.1'],
+    extra: ['numpy==2.6.0', 'httpx2==2.18.5'],
   },
 ]
 

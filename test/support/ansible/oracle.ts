@@ -6,7 +6,7 @@ import { pythonEnvironment } from '../../../engine/play/testing/python.ts'
 
 /** Returns the folder with the programs of ansible-core, and its `python`. */
 export const installAnsible = async (): Promise<string> =>
-  join(await pythonEnvironment({ name: 'ansible-core', packages: ['ansible-core==2.19.15'] }), 'bin')
+  join(await pythonEnvironment({ name: 'ansible-core', packages: ['ansible-core==2.22.1'] }), 'bin')
 
 type Result = { readonly groups: unknown; readonly hostvars: unknown } | { readonly error: string }
 

@@ -9,7 +9,7 @@ import { until } from '../until.ts'
 import { images } from './images.ts'
 
 /** Only the dependencies that moto needs for EC2. */
-const packages = ['moto[ec2]==5.2.1', 'flask==3.1.3', 'flask-cors==6.0.5']
+const packages = ['moto[ec2]==5.2.7', 'flask==3.1.3', 'flask-cors==6.1.0']
 const startLimitSeconds = 90
 
 /** One request at a time: moto's own server has threads, and its state has no locks. */
