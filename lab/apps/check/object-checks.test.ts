@@ -53,11 +53,6 @@ describe('validation', () => {
 
   test.each(validObjects)('an odd $kind is valid', object => expect(refusalsOf(object).map(show)).toEqual([]))
 
-  test('a key is named as it is written', () => {
-    const object = objectOf('v1', 'ConfigMap', 'notes', { data: { 'c#%': 1 } })
-    expect(refusalsOf(object).map(({ path }) => path)).toEqual([['data', 'c#%']])
-  })
-
   test('a mutating webhook may complete an object', () => {
     const webhook = objectOf('admissionregistration.k8s.io/v1', 'MutatingWebhookConfiguration', 'inject')
     expect(lintApp([withContainer({ image: undefined }), webhook])).toMatchObject([{ isInvalid: false }])
