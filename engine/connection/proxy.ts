@@ -8,6 +8,7 @@ import type { AgentConnectOpts } from 'agent-base'
 import { getProxyForUrl } from 'proxy-from-env'
 import { Secret } from '../shell/secret.ts'
 import { withTimeout } from './failures.ts'
+import { allowEarlyHandshake } from './start-tls.ts'
 
 // By default Node tries a server's next address after 250 ms, which is less than a round trip on a slow network.
 setDefaultAutoSelectFamilyAttemptTimeout(2000)
@@ -112,7 +113,7 @@ async function openTunnel(proxy: URL, request: ClientRequest, target: AgentConne
       checkServerIdentity: (_, certificate) => tls.checkServerIdentity(host, certificate),
     })
     .finally(() => clearTimeout(timer))
-  if (status === 200) return socket
+  if (status === 200) return allowEarlyHandshake(socket)
   throw new ProxyRefused(proxy, host, status)
 }
 

@@ -3,9 +3,9 @@ import { request as requestByTls } from 'node:https'
 import { isIP } from 'node:net'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { connect as connectTls } from 'node:tls'
 import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
 import { waitForResponse } from '../../engine/connection/http-response.ts'
+import { startTls } from '../../engine/connection/start-tls.ts'
 import type { Run } from '../../engine/play/run/run.ts'
 import { NoResponse, until, type WaitingRun } from './cluster-reader.ts'
 
@@ -47,7 +47,7 @@ export async function sendRequest(
     const socket = await unlessAborted(timeout, connecting, late => late.destroy())
     const createConnection = () =>
       secure
-        ? connectTls({ socket, host, ca, servername: isIP(host) ? undefined : host, rejectUnauthorized: !insecure })
+        ? startTls({ socket, host, ca, servername: isIP(host) ? undefined : host, rejectUnauthorized: !insecure })
         : socket
     const send = secure ? requestByTls : request
     const outgoing = send(url, { method, headers, defaultPort, createConnection, signal: timeout })

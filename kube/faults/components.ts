@@ -1,9 +1,9 @@
 // Stops and starts the components of a cluster, for drills and for checks that disturb it. No data is touched.
 
 import { request } from 'node:http'
-import { connect } from 'node:tls'
 import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
 import { waitForResponse } from '../../engine/connection/http-response.ts'
+import { startTls } from '../../engine/connection/start-tls.ts'
 import { loopback } from '../../engine/play/run/ports.ts'
 import type { Run } from '../../engine/play/run/run.ts'
 import { sh } from '../../engine/shell/sh.ts'
@@ -119,7 +119,7 @@ export async function whyUnhealthy(
     const { connection } = await run.hosts.session(host)
     const socket = await unlessAborted(timeout, connection.forward(loopback, Number(port)), late => late.destroy())
     // SSH has authenticated the host, nothing secret is sent, and the controllers sign their own certificates.
-    const createConnection = () => (protocol === 'https:' ? connect({ socket, rejectUnauthorized: false }) : socket)
+    const createConnection = () => (protocol === 'https:' ? startTls({ socket, rejectUnauthorized: false }) : socket)
     const answer = await waitForResponse(request({ path, createConnection, signal: timeout }).end())
     const failing = [...(await readBodyPrefix(answer)).matchAll(/^\[-\](\S+)/gm)].map(([, check]) => check)
     // Without anonymous access, a 401 is the only sign that the API server is up.

@@ -2,8 +2,9 @@ import * as http from 'node:http'
 import * as https from 'node:https'
 import { isIP } from 'node:net'
 import type { Duplex, Writable } from 'node:stream'
-import { type ConnectionOptions, connect, rootCertificates } from 'node:tls'
+import { type ConnectionOptions, rootCertificates } from 'node:tls'
 import { readChunks } from '../../engine/archive/hash-of-file.ts'
+import { startTls } from '../../engine/connection/start-tls.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { Authorization, type Login } from './authorization.ts'
 import type { Blob, Image } from './oci-layout.ts'
@@ -345,7 +346,7 @@ class TunnelAgent extends https.Agent {
   override createConnection(options: ConnectionOptions, opened: Opened): Duplex | null | undefined {
     if (!this.#tunnel) return super.createConnection(options, opened)
     this.#tunnel().then(
-      stream => opened(null, connect({ ...options, socket: stream })),
+      stream => opened(null, startTls({ ...options, socket: stream })),
       error => opened(error),
     )
     return undefined

@@ -2,9 +2,9 @@
 import { request } from 'node:http'
 import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { connect as connectTls } from 'node:tls'
 import { openWithTimeout } from '../../../engine/connection/failures.ts'
 import { waitForResponse } from '../../../engine/connection/http-response.ts'
+import { startTls } from '../../../engine/connection/start-tls.ts'
 import { notYet, pollUntil } from '../../../engine/process/poll.ts'
 import { kindOf } from '../../../kube/api/kinds.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
@@ -128,7 +128,7 @@ async function get(
   if (socket instanceof Error) return { text: socket.message, isFailure: true }
   socket.on('error', () => undefined)
   // Nothing secret is sent, and the lab's certificate does not cover every app's host.
-  const secure = () => connectTls({ socket, servername: isIP(host) ? '' : host, rejectUnauthorized: false })
+  const secure = () => startTls({ socket, servername: isIP(host) ? '' : host, rejectUnauthorized: false })
   const sent = request({ path, host, defaultPort: 80, createConnection: scheme === 'https' ? secure : () => socket })
   const timer = setTimeout(() => sent.emit('error', new Error('timeout')), timeoutSeconds * 1000)
   // A NodePort may belong to a non-HTTP service, such as a database.

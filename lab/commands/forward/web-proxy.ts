@@ -10,8 +10,9 @@ import {
   type ServerResponse,
 } from 'node:http'
 import { type Duplex, pipeline, type Readable, type Writable } from 'node:stream'
-import { checkServerIdentity, connect as connectTls } from 'node:tls'
+import { checkServerIdentity } from 'node:tls'
 import { waitForResponse } from '../../../engine/connection/http-response.ts'
+import { startTls } from '../../../engine/connection/start-tls.ts'
 import { toIngressHost, type WebAccess } from '../../inventory/web-names.ts'
 import { localizeLinks, localizePage, type Site } from './page-links.ts'
 
@@ -99,7 +100,7 @@ async function open({ connect, ca, domain }: Ingress, scheme: Scheme): Promise<D
   const socket = (await connect(scheme === 'https' ? 443 : 80)).on('error', () => undefined)
   if (scheme === 'http') return socket
   // Without SNI, the controller shows the lab's certificate, whichever one the site has.
-  return connectTls({ socket, ca, checkServerIdentity: (_, certificate) => checkServerIdentity(domain, certificate) })
+  return startTls({ socket, ca, checkServerIdentity: (_, certificate) => checkServerIdentity(domain, certificate) })
 }
 
 /** More than the buffers on the way take before the controller has turned a request away. */
