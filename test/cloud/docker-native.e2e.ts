@@ -40,7 +40,7 @@ async function installCurrentDocker(): Promise<void> {
   const script = sh`
 echo ${`deb ${archive?.uri} sid main`} >/etc/apt/sources.list.d/sid.list
 apt-get update -o Acquire::Check-Valid-Until=false
-DEBIAN_FRONTEND=noninteractive apt-get install -y docker.io docker-cli docker-buildx containerd tini-
+DEBIAN_FRONTEND=noninteractive apt-get install -y docker.io docker-cli docker-buildx containerd libatomic1 tini-
 mkdir -p /etc/docker
 echo '{ "features": { "containerd-snapshotter": true } }' >/etc/docker/daemon.json`
   await machine.sh(script, 1800)

@@ -13,7 +13,7 @@ import { until } from './until.ts'
 
 const [uid, home] = ['1500', '/home/student']
 const checkout = `${home}/Prácticas de SD/andamio`
-const packages = 'ca-certificates,dnsmasq-base,faketime,git,gpgv,sudo,ufw'
+const packages = 'ca-certificates,dnsmasq-base,faketime,git,gpgv,libatomic1,sudo,ufw'
 
 export function useDebianLaptop() {
   const { KEEP_LAB } = process.env
