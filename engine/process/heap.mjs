@@ -18,6 +18,12 @@ export function keepHeapSmall() {
   setFlagsFromString('--optimize-for-size')
 }
 
+/**
+ * Stops the growth of V8's young generation, which would take 28 MB within the first second. Call it before the bundle
+ * is loaded, because its code cache fits only one set of flags.
+ */
+export const keepYoungHeapSmall = () => setFlagsFromString('--semi-space-growth-factor=1')
+
 const bytesPerCollection = 4_000_000
 let streamedBytes = 0
 /** @type {((options: { type: 'minor' }) => void) | undefined} */

@@ -5,7 +5,7 @@ import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { installed, programIn } from '../../engine/inventory/called-as.mjs'
 import { bundleOf, load } from '../../engine/process/bundle.mjs'
-import { keepHeapSmall } from '../../engine/process/heap.mjs'
+import { keepHeapSmall, keepYoungHeapSmall } from '../../engine/process/heap.mjs'
 import { watchOutput } from '../../engine/process/output.mjs'
 import { commandsByName } from '../../lab/program/commands.mjs'
 
@@ -62,7 +62,9 @@ async function prepare() {
   const playbooks = [programIn().file, join(here, '../up.mjs')]
   const folder = installed || playbooks.every(file => isPlain(file)) ? await bundleOf(program) : undefined
   // With a small heap, V8 would drop its compiled code between the rounds of a watch.
-  if (!programIn().args.includes('--watch')) watchEndOfStart(process.cpuUsage())
+  if (programIn().args.includes('--watch')) return folder
+  keepYoungHeapSmall()
+  watchEndOfStart(process.cpuUsage())
   return folder
 }
 
