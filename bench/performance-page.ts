@@ -55,9 +55,9 @@ const formatRatio = (ratio: number): string => `${ratio.toFixed(ratio < 0.5 ? 2 
 const formatMemory = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MiB`
 
 /** How, when and where a figure was measured. */
-function formatSource(command: string, { date, machine }: Results, rounds = 1): string {
+function formatSource(command: string, { date, machine, versions }: Results, rounds = 1): string {
   const model = machine.processors.replace(/\(R\)| Processor| @/g, '')
-  return `(\`${command}\`, ${rounds > 1 ? `${rounds} rounds, ` : ''}${date}, ${machine.count} × ${model})`
+  return `(\`${command}\`, ${rounds > 1 ? `${rounds} rounds, ` : ''}${date}, ${machine.count} × ${model}, Node ${versions.node})`
 }
 
 /** Warns of each scenario during which other programs used over a tenth of the CPUs. */
@@ -111,7 +111,7 @@ The [five roles](../bench/roles) set up nginx, Docker, PostgreSQL, a node export
 The tools take turns at [the same work](../bench/peers/scenarios.ts), on all hosts at once. Times include the program's start and the
 logins. An independent script checks every result.
 
-- andamio runs on Node ${versions.node}, without npx or \`NODE_EXTRA_CA_CERTS\`, which both slow its start.
+- andamio runs without npx or \`NODE_EXTRA_CA_CERTS\`, which both slow its start.
 - ansible-core ${versions['ansible-core']} has pipelining, ControlPersist, an explicit interpreter and no facts, also with Mitogen ${versions.mitogen}.
 - pyinfra ${versions.pyinfra} skips its dry run.
 - Bare \`ssh\` runs a script made for exactly this work.`
@@ -122,7 +122,7 @@ function renderSlowHosts(all: readonly Results[]): string | undefined {
   if (!run) return undefined
   return `${formatComparison(run.cells, peers)}
 
-The same method on User Mode Linux, which local labs use where QEMU has no KVM
+The same method with ansible-core ${run.versions['ansible-core']} on User Mode Linux, which local labs use where QEMU has no KVM
 ${formatSource('npm run bench -- converged-20-5 blank-20-5', run, roundsOf(run.main))}.${formatOtherLoad(run)}
 It starts processes slowly, and andamio starts few: do not expect these ratios on real servers. The resources are
 packages, directories, files, units, kernel settings and mounts.`
