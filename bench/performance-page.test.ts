@@ -17,7 +17,7 @@ const five = (seconds: number) => runs(...Array.from({ length: 5 }, () => second
 const results = (load: number, date = '2026-11-21'): Results => ({
   date,
   machine: { processors: 'some', count: 2, gibibytes: 23, kernel: 'Linux 6' },
-  versions: { pyinfra: '3.10.0' },
+  versions: { pyinfra: '3.10.0', node: 'v26.15.1' },
   delay: 'netem',
   cells: [
     {
@@ -114,7 +114,7 @@ it('a table has no row of another day, commit or CPU', () => {
     { ...results(0), cells: [cellOf('day-up', { processors }), cellOf('day-idle', { processors })] },
   ])
   expect(page.match(/day-\w+/g)).toEqual(['day-up', 'day-status'])
-  expect(page).toContain('(`npm run bench:day`, 2026-11-23, 2 × earlier)')
+  expect(page).toContain('(`npm run bench:day`, 2026-11-23, 2 × earlier, Node v26.15.1)')
 })
 
 it('each kind of first lab has its own newest result and machine', () => {
