@@ -4,6 +4,7 @@ import type { Agent, ClientRequest } from 'node:http'
 import type { AgentOptions } from 'node:https'
 import { connect, isIPv6, type Socket, setDefaultAutoSelectFamilyAttemptTimeout } from 'node:net'
 import { unescape as decode } from 'node:querystring'
+import { checkServerIdentity } from 'node:tls'
 import type { AgentConnectOpts } from 'agent-base'
 import { getProxyForUrl } from 'proxy-from-env'
 import { Secret } from '../shell/secret.ts'
@@ -97,7 +98,7 @@ async function probeProxy(text: string): Promise<URL | undefined> {
 
 /** Throws if the proxy refuses the tunnel; the library would return that as the server's response. */
 async function openTunnel(proxy: URL, request: ClientRequest, target: AgentConnectOpts): Promise<Socket> {
-  const [{ HttpsProxyAgent }, tls] = await Promise.all([import('https-proxy-agent'), import('node:tls')])
+  const { HttpsProxyAgent } = await import('https-proxy-agent')
   const { host = '' } = target
   const timeout = new AbortController()
   const timer = setTimeout(() => timeout.abort(new Error(`the proxy ${proxy.host} timed out`)), tunnelMs)
@@ -110,7 +111,7 @@ async function openTunnel(proxy: URL, request: ClientRequest, target: AgentConne
       ...target,
       secureEndpoint: true,
       // For an IP address, Node would compare the certificate with the name of the proxy.
-      checkServerIdentity: (_, certificate) => tls.checkServerIdentity(host, certificate),
+      checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
     })
     .finally(() => clearTimeout(timer))
   if (status === 200) return allowEarlyHandshake(socket)

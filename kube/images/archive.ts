@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { mkdir } from 'node:fs/promises'
 import { dirname, join, normalize } from 'node:path'
-import type { ReadEntry } from 'tar'
+import { extract, list, type ReadEntry } from 'tar'
 import * as z from 'zod'
 import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
 import { fromTarFile, UnsupportedCompression } from '../../engine/archive/read-tar.ts'
@@ -63,7 +63,6 @@ type Members = ReadonlyMap<string, Member>
 
 /** Throws `image-archive`. */
 export async function readMembers(file: string, signal?: AbortSignal): Promise<Members> {
-  const { list } = await import('tar')
   const members = new Map<string, Member>()
   const links = new Map<string, string>()
   const onEntry = async (entry: ReadEntry): Promise<void> => {
@@ -165,7 +164,6 @@ export async function loadImage(
   scratch: string,
   signal?: AbortSignal,
 ): Promise<Image> {
-  const { extract } = await import('tar')
   const parts = [config, ...layers]
   const cwd = join(scratch, 'archive')
   await mkdir(cwd)

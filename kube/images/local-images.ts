@@ -3,6 +3,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { mkdtemp, readFile } from 'node:fs/promises'
 import { join, normalize, resolve } from 'node:path'
+import { extract } from 'tar'
 import { fromTarFile } from '../../engine/archive/read-tar.ts'
 import { lastLines } from '../../engine/connection/failures.ts'
 import { AndamioError, usageError } from '../../engine/errors.ts'
@@ -122,7 +123,6 @@ async function openArchive(archive: string, place: string, options: OpenOptions)
 }
 
 async function unpackLayout(file: string, { scratch, signal }: OpenOptions): Promise<string> {
-  const { extract } = await import('tar')
   const cwd = await mkdtemp(join(scratch, 'layout-'))
   const member = /^(index\.json|blobs\/sha256\/[0-9a-f]{64})$/
   await extract({

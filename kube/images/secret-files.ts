@@ -2,7 +2,7 @@
 // the build. The built layers show the rest, such as what came through another stage, or what a `RUN` has written.
 import { lstatSync, readFileSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import type { ReadEntry } from 'tar'
+import { list, type ReadEntry } from 'tar'
 import * as z from 'zod'
 import { fromTarFile } from '../../engine/archive/read-tar.ts'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
@@ -166,7 +166,6 @@ export async function assertNoSecretInLayers(
   registry: string,
   rules: SecretRules,
 ): Promise<void> {
-  const { list } = await import('tar')
   const known = readKnownSecrets(image, rules)
   const isGitAllowed = rules.publicFiles.some(path => basename(path) === '.git')
   const paths = new Set<string>()

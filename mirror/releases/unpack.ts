@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { chmod, copyFile, readFile, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { gunzipSync } from 'node:zlib'
+import { extract } from 'tar'
 import { runProgram } from '../../engine/process/run.ts'
 import { clip, oneLine } from '../../engine/report/text.ts'
 import { readLinuxProgram } from '../../kube/images/platform.ts'
@@ -18,7 +19,6 @@ export async function unpackPrograms(release: ReleasedPrograms, file: string, ou
   if (format === 'program') return copyFile(file, join(out, ...missing))
   if (format === 'image' && (await isEmptyLayer(file))) return
   const hidden = new Set<string>()
-  const { extract } = await import('tar')
   await extract({
     file,
     cwd: out,

@@ -2,6 +2,7 @@
 import { copyFile, mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { create } from 'tar'
 import type { Emit, Failure } from '../../engine/report/events.ts'
 import { absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { findProgram, readToolOutput, type Tool, toolMissing } from '../shared/call-tool.ts'
@@ -128,7 +129,6 @@ async function packForLibvirt(workshop: Workshop, file: string): Promise<void> {
   const metadata = { provider: 'libvirt', disks: disks.map(path => ({ path })) }
   await writeFile(join(folder, 'metadata.json'), JSON.stringify(metadata))
   await copyFile(sourceFile('libvirt.rb'), join(folder, 'Vagrantfile'))
-  const { create } = await import('tar')
   await create({ file, cwd: folder, portable: true, strict: true }, ['metadata.json', 'Vagrantfile', ...disks])
 }
 

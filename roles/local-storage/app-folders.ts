@@ -1,7 +1,7 @@
 /** The folders that the volumes of apps need on a worker. One that exists is never changed. */
 import { existsSync, realpathSync } from 'node:fs'
 import { dirname, resolve } from 'node:path/posix'
-import type { CreateStats, ReadEntry } from 'tar'
+import { type CreateStats, create, type ReadEntry } from 'tar'
 import type { RoleView } from '../../engine/play/roles/role.ts'
 import { type AnyResource, absent, present, type Resource } from '../../engine/resource/resource.ts'
 import { compare } from '../../engine/resources/content.ts'
@@ -75,7 +75,6 @@ const uploadSeconds = 3600
 const filledFolder = ({ path, from }: FilledFolder): Resource<true> => ({
   ...newFolder(path, existsSync(from) ? { from: showPath(from) } : {}),
   async apply(on) {
-    const { create } = await import('tar')
     const partial = `${dirname(path)}/.partial`
     const what = `fill ${path}`
     // The parent keeps the host's other users away from the volumes.
