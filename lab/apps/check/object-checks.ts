@@ -63,11 +63,15 @@ export function lint(
   const unknown: Declared[] = []
   for (const ofKind of indexBy(objects, ({ ref }) => [`${ref.apiVersion} ${ref.kind}`]).values()) {
     const schema = findSchema(ofKind[0] as Declared, catalog, definitions)
-    const check = schema && createFieldCheck(schema, definitions ?? {}, serviceSubnet)
-    for (const declared of ofKind)
-      if (!check) unknown.push(declared)
-      // Skip templates that will be rendered again: they still contain placeholders.
-      else if (isApp(declared) || !('render' in declared)) invalid.push(...check(declared))
+    if (!schema) {
+      for (const declared of ofKind) unknown.push(declared)
+      continue
+    }
+    // Skip templates that will be rendered again: they still contain placeholders.
+    const checked = ofKind.filter(declared => isApp(declared) || !('render' in declared))
+    if (checked.length === 0) continue
+    const check = createFieldCheck(schema, definitions ?? {}, serviceSubnet)
+    for (const declared of checked) invalid.push(...check(declared))
   }
   const oldAddresses = findOldAddresses(objects.filter(isApp), buildOf, { hosts, controlPlane, serviceSubnet }).filter(
     ({ text }) => !knownTexts.includes(text) && !isInNetworks(text, outsideNetworks),
