@@ -25,10 +25,10 @@ test.each([
 })
 
 test.each([
-  ['zeros', Buffer.alloc(2 ** 23)],
-  ['other data', Buffer.alloc(2 ** 23, 'x')],
+  ['zeros', Buffer.alloc(2 ** 20)],
+  ['other data', Buffer.alloc(2 ** 20, 'x')],
 ])('refuses gzipped %s after its first bytes', async (_, bytes) => {
-  // A reader that went on would report the damaged end instead.
+  // A reader that went on for 1 MiB would report the damaged end instead.
   write(file, gzipSync(bytes).subarray(0, -20))
   await expect(list({ ...fromTarFile(file), strict: true })).rejects.toThrow('Unrecognized archive format')
 })

@@ -14,7 +14,7 @@ function header(data: ConstructorParameters<typeof Header>[0]) {
 
 test('reads on after a sparse file with more than 8 GiB of data', async () => {
   const stored = 9 * 2 ** 30
-  // The records of GNU tar 1.34 with --format posix --sparse.
+  // Written by hand, in GNU tar's sparse format 1.0.
   const records =
     '22 GNU.sparse.major=1\n22 GNU.sparse.minor=0\n24 GNU.sparse.name=disk\n35 GNU.sparse.realsize=21474836480\n' +
     `${new Pax({ size: stored }).encodeBody()}30 mtime=1700000000.000000001\n`

@@ -29,6 +29,7 @@ test('finds images by their official tags', () => {
     'golang-1.27',
     'golang-1.27',
   ])
+  expect(['node:24-slim', 'golang:1.26-bookworm'].map(nameOf)).toEqual(['node-24-slim', 'golang-1.26-bookworm'])
   expect(['debian:11', 'python:3.12-slim', 'node:24-alpine'].map(nameOf)).toEqual([undefined, undefined, undefined])
   expect(findMirrorBaseImage('ghcr.io/library/debian:12')).toBeUndefined()
 })

@@ -183,18 +183,18 @@ export const calls: ${releases.map(release => `Calls<typeof import('./${release}
 step("a project's playbook and role run, and the compiler checks them", async () => {
   await writeGuideProject(installed)
   const call = ['--inventory', 'site.yaml', '--check', '--json']
-  const planned = async (node: string, file: string) => {
-    const { stdout, stderr } = await run(installed, [node, file, ...call])
+  const planned = async (file: string) => {
+    const { stdout, stderr } = await run(installed, [process.execPath, file, ...call])
     const hosts = eventsOf(stdout).flatMap(event => ('role' in event && event.role === 'load-log' ? [event.host] : []))
-    expect([...new Set(hosts)], `hosts of the role on ${node} (${stderr.slice(-500)})`).toEqual(['worker1', 'worker2'])
+    expect([...new Set(hosts)], `hosts of the role in ${file} (${stderr.slice(-500)})`).toEqual(['worker1', 'worker2'])
   }
-  await planned(process.execPath, 'site.mjs')
+  await planned('site.mjs')
 
   for (const name of ['site', 'load-log/role']) {
     const text = await readFile(join(installed, `${name}.mjs`), 'utf8')
     await writeFile(join(installed, `${name}.ts`), text.replace('role.mjs', 'role.ts'))
   }
-  await planned(process.execPath, 'site.ts')
+  await planned('site.ts')
   const compilerOptions = {
     module: 'nodenext',
     target: 'es2023',

@@ -1,4 +1,5 @@
 import { readdirSync } from 'node:fs'
+import { gzipSync } from 'node:zlib'
 import { createSync } from 'tar'
 import { expect, test } from 'vitest'
 import type { Files } from '../../../../engine/testing/files.ts'
@@ -56,6 +57,8 @@ test('looks into packed subcharts', () => {
     return writeFolder({ 'charts/a.tgz': pack({ 'a/charts/b.tgz': inner }) })
   }
   expect(() => confineSources(nest({ $ref: 'file:///teacher.json' }))).toThrow('b.tgz/a/values.schema.json names')
+  const twice = writeFolder({ 'charts/a.tgz': gzipSync(pack({ 'a/Chart.yaml': '' })) })
+  expect(() => confineSources(twice)).toThrow('cannot be unpacked')
   expect(confineSources(nest({ $id: 'https://example.invalid/a', $ref: 'b.json' }))).toEqual([])
   expect(confineSources(nest({ $schema: 'http://json-schema.org/schema#', $ref: '#/a' }))).toEqual([])
 })
