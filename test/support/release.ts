@@ -1,5 +1,6 @@
 import { execFile } from 'node:child_process'
-import { cp, mkdir } from 'node:fs/promises'
+import { cp, mkdir, readFile, symlink } from 'node:fs/promises'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { cacheFolder } from '../../engine/state/folders.ts'
 import { buildStep } from '../../mirror/build-step.ts'
@@ -14,6 +15,16 @@ export async function installRelease(commit: string, folder: string): Promise<vo
   await mkdir(folder)
   await run('sh', ['-c', 'git -C "$1" archive "$2" | tar -x -C "$3"', 'sh', project, commit, folder])
   await run('npm', ['ci'], { cwd: folder })
+  const { engines } = JSON.parse(await readFile(join(folder, 'package.json'), 'utf8'))
+  if (engines.node === '>=20.20') await addNode20(folder)
+}
+
+/** There, npx runs playbooks with the Node that the release's users had. On Node 26, its pushes fail at random. */
+async function addNode20(folder: string): Promise<void> {
+  const prefix = join(folder, 'node_modules/.node')
+  const create = ['create', '--yes', '--always-copy', '--prefix', prefix, '--channel', 'conda-forge']
+  await run('micromamba', [...create, 'nodejs=20.20.2'])
+  await symlink('../.node/bin/node', join(folder, 'node_modules/.bin/node'))
 }
 
 /** The same, with a kernel in the cache. */
