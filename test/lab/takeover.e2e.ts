@@ -9,17 +9,21 @@ import { expect } from 'vitest'
 import { sh } from '../../engine/shell/sh.ts'
 import { cacheFolder } from '../../engine/state/folders.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
+import { stepsForBase } from '../../mirror/base-images.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
 import { hostImages } from '../../mirror/host-image.ts'
+import { mirrorSteps } from '../../mirror/steps.ts'
 import { FileUser } from '../support/day/student.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
-import { runScript, useOrdinaryUser, wholeMirror } from '../support/ordinary-user.ts'
+import { runScript, useOrdinaryUser } from '../support/ordinary-user.ts'
 import { installRelease } from '../support/release.ts'
 import { changedIds, findMispredicted, listBuilds, runPlaybook } from '../support/run-playbook.ts'
 import { minutes, step } from '../support/step.ts'
 
-const user = useOrdinaryUser([...wholeMirror, crictlProgram], 'returning')
+/** The user has the Node of that release only. */
+const base = 'docker.io/library/node:24-trixie-slim'
+const user = useOrdinaryUser([...mirrorSteps, ...stepsForBase(base), crictlProgram], 'returning')
 const lab = useNewLab({ name: 'takeover', from: 'local', user, inventory: { apps: { notes: './notes' } } })
 const release = join(lab.folder, 'release')
 const backup = join(lab.folder, 'backup.tar.age')
@@ -32,7 +36,7 @@ async function runRelease(playbook: string, ...args: readonly string[]): Promise
   say(`${playbook} of the release: ${Math.round(seconds)} s`)
 }
 
-const dockerfile = 'FROM node:26-trixie-slim\nCOPY page /page\nCMD ["sleep", "infinity"]\n'
+const dockerfile = `FROM ${base}\nCOPY page /page\nCMD ["sleep", "infinity"]\n`
 const projects = {
   'notes/Dockerfile': dockerfile,
   'notes/page': 'of the app',
