@@ -1,13 +1,11 @@
 // Builds or opens images, and pushes them to the lab's registry under a tag that no pod uses.
 
-import { existsSync } from 'node:fs'
 import { mkdtemp } from 'node:fs/promises'
 import { join } from 'node:path'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
-import { cacheFolder } from '../../../engine/state/folders.ts'
 import { type BuildEnvironment, createBuildFolder, withBuiltImage } from '../../../kube/images/build.ts'
 import { hasCode } from '../../../kube/images/build-failures.ts'
 import { compressLayers } from '../../../kube/images/compress.ts'
@@ -25,9 +23,6 @@ import { type LocalImage, openLocalImages, readCreationTime } from '../../../kub
 import { removeStore } from '../../../kube/images/store.ts'
 import type { Descriptor, Image } from '../../../kube/registry/oci-layout.ts'
 import { registry } from '../../../kube/registry/target.ts'
-import { stepsForBase } from '../../../mirror/base-images.ts'
-import { buildMirror } from '../../../mirror/build-mirror.ts'
-import { folderOf } from '../../../mirror/step-key.ts'
 import { buildInLab } from '../../../roles/images/builder.ts'
 import { images as imagesRole, listAddonImages, platformOf } from '../../../roles/images/role.ts'
 import { sourceOfLab } from '../../steps/sources/loaded-images.ts'
@@ -63,22 +58,15 @@ export async function pushBuild(
   return pushed
 }
 
-/** `up` has made only those base images of the mirror that the inventory needs. */
 function createBuildEnvironment(run: Run): BuildEnvironment {
   const { emit, signal, stateFolder } = run
-  const lab = { source: sourceOfLab(run) }
-  const environment = buildEnvironmentOf({ lab, emit, signal, stateFolder, view: host => run.view(host) })
-  if (!environment.baseFolder) return environment
-  return {
-    ...environment,
-    async baseFolder(base) {
-      const [folder, steps] = [await environment.baseFolder?.(base), stepsForBase(base.reference)]
-      const last = steps.at(-1)
-      if (!folder || !last || existsSync(folder)) return folder
-      await buildMirror({ cacheFolder: cacheFolder(), emit, signal }, steps)
-      return folderOf(cacheFolder(), last)
-    },
-  }
+  return buildEnvironmentOf({
+    lab: { source: sourceOfLab(run) },
+    emit,
+    signal,
+    stateFolder,
+    view: host => run.view(host),
+  })
 }
 
 /** To hosts on this machine, a layer is sent faster than it is compressed. */

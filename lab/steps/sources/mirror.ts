@@ -7,6 +7,7 @@ import type { LabHosts, MirrorArchive } from '../../../engine/inventory/lab.ts'
 import { hasHosts } from '../../../engine/play/context.ts'
 import { playResources } from '../../../engine/play/plays/play.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
+import type { RoleView } from '../../../engine/play/roles/role.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget, throwIfBlocked } from '../../../engine/play/steps/hosts.ts'
 import { releaseOf } from '../../../engine/provider/apt-sources.ts'
@@ -39,7 +40,7 @@ import { hostImageOf, hostImages } from '../../../mirror/host-image.ts'
 import { estimateImages, type ImageCost } from '../../../mirror/image-time.ts'
 import { kernel } from '../../../mirror/kernel.ts'
 import { restoreKeptParts } from '../../../mirror/lab-links.ts'
-import { partFolder } from '../../../mirror/lab-parts.ts'
+import { type LabParts, partFolder } from '../../../mirror/lab-parts.ts'
 import { expectedSeconds, expectedTime, interruptHint } from '../../../mirror/progress.ts'
 import { addOnOf, addReleasedProgram, isDownloaded } from '../../../mirror/releases/add-ons.ts'
 import { createRetryOffer } from '../../../mirror/releases/downloads.ts'
@@ -53,7 +54,7 @@ import {
 import type { MirrorStep } from '../../../mirror/step.ts'
 import { folderOf } from '../../../mirror/step-key.ts'
 import { everyStep, mirrorSteps } from '../../../mirror/steps.ts'
-import { allImages, buildsInLab, imagesForLab, withRecordedTag } from '../../../roles/images/role.ts'
+import { allImages, buildsInLab, imagesForLab, listBundledImages, withRecordedTag } from '../../../roles/images/role.ts'
 import { servesGatewayApi } from '../../../systems/ingress/system.ts'
 import { chooseBuild, keepBuiltFallbacks, listAddOnDownloads, provideAddOns } from './add-ons.ts'
 import { chooseHypervisor, withLabKernel } from './hypervisor.ts'
@@ -96,7 +97,7 @@ async function provideMirror(run: Run, title: string): Promise<void> {
 }
 
 const wantedBy = (run: Run): Wanted => ({
-  required: mirrorStepsFor(run),
+  required: images => mirrorStepsFor(run, images),
   optional: run.lab.source === 'mirror' ? [...optionalStepsOf(run.lab), crictlProgram] : [],
 })
 
@@ -298,15 +299,23 @@ export function mirrorStepsOf(lab: LabHosts): readonly MirrorStep[] {
   })
 }
 
-/** The mirror steps for the inventory, for base images, and for CRDs. `up --app` needs only the last two. */
-export function mirrorStepsFor(run: Run): readonly MirrorStep[] {
+/**
+ * The mirror steps for the inventory, for base images, and for CRDs. `up --app` needs only the last two. An image that
+ * `recorded` keeps at an earlier build needs no base.
+ */
+export function mirrorStepsFor(run: Run, recorded: LabParts['images'] = {}): readonly MirrorStep[] {
   const steps = selectedApp(run.view(sharedTarget)) === undefined ? withLabKernel(run, mirrorStepsOf(run.lab)) : []
   if (run.lab.source === 'upstream') return steps
   const host = registryHost(run)
-  const images = host === undefined ? [] : allImages(run.view(host)).map(image => chooseBuild(run, image))
+  const images = host === undefined ? [] : listBuildable(run.view(host), recorded).map(image => chooseBuild(run, image))
   const bases = images.flatMap(buildsFor).flatMap(({ bases }) => bases)
   const crds = servesGatewayApi(run.view(sharedTarget)) ? [gatewayCrds] : []
   return [...new Set([...steps, ...crds, ...bases.flatMap(({ reference }) => stepsForBase(reference))])]
+}
+
+function listBuildable(view: RoleView, recorded: LabParts['images']): readonly ImageContext[] {
+  const earlier = listBundledImages(view).built.filter(image => withRecordedTag(recorded, image).currentTag)
+  return allImages(view).filter(({ name }) => !earlier.some(image => image.name === name))
 }
 
 /** How this run builds images: with base images of the mirror if that is the lab's source. */
@@ -326,8 +335,14 @@ export function buildEnvironmentOf(
       addReleasedProgram: (image, into) =>
         addReleasedProgram(image, into, { cacheFolder: cacheFolder(), emit, signal }),
       async baseFolder({ reference }) {
-        const step = stepsForBase(reference).at(-1)
-        return step && (stateFolder ? partFolder(cacheFolder(), stateFolder, step) : folderOf(cacheFolder(), step))
+        const steps = stepsForBase(reference)
+        const step = steps.at(-1)
+        if (!step) return undefined
+        const own = stateFolder && (await partFolder(cacheFolder(), stateFolder, step))
+        if (own && existsSync(own)) return own
+        // The mirror has only the bases of those images that `up` has planned to build.
+        await buildMirror({ cacheFolder: cacheFolder(), emit, signal }, steps)
+        return folderOf(cacheFolder(), step)
       },
     }),
   }

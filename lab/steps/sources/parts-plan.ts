@@ -23,7 +23,8 @@ import { imageCacheOf, partsOfRun } from './parts.ts'
 
 /** Steps for the default versions. */
 export interface Wanted {
-  readonly required: readonly MirrorStep[]
+  /** They depend on the images that the lab gets. */
+  readonly required: (images: LabParts['images']) => readonly MirrorStep[]
   /** Recorded if they are built. */
   readonly optional: readonly MirrorStep[]
 }
@@ -68,7 +69,8 @@ async function planFrom(run: Run, { required, optional }: Wanted, sets: readonly
   const choice = chooseParts(offered, requiredVersion(run), exists)
   const locate = (steps: readonly MirrorStep[]) =>
     Promise.all(applyChoice(choice, steps).map(async step => ({ step, part: await partOf(cacheFolder(), step) })))
-  const [needed, extra] = await Promise.all([locate(required), locate(optional)])
+  const chosenImages = chooseImages(run, sets)
+  const [needed, extra] = await Promise.all([locate(required(chosenImages.images)), locate(optional)])
   const used = [...needed, ...extra.filter(({ part }) => exists(part))].map(({ step, part }) => [step.name, part])
   // This run may need only some of the lab's parts.
   const others = Object.entries(choice.parts).filter(([name, part]) => stored?.parts[name] === part)
@@ -81,7 +83,7 @@ async function planFrom(run: Run, { required, optional }: Wanted, sets: readonly
       versions: choice.versions,
       createdWith: stored?.createdWith ?? choice.versions,
       parts: Object.fromEntries([...others, ...used]),
-      ...chooseImages(run, sets),
+      ...chosenImages,
     },
   }
 }

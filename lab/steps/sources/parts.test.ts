@@ -201,6 +201,17 @@ describe('a lab of a release that recorded no parts', () => {
       write(partsFile(state()), JSON.stringify({ ...record(), images }))
       return { ...scene, before: [update, compile] }
     }
+
+    test('its earlier images need no base image of this release, until an update', async () => {
+      const scene = { ...(await prepareUpdate('advanced2')), before: [] }
+      const images = Object.fromEntries(
+        ['broker', 'server'].map(name => [`file-manager-${name} linux/amd64`, { tag: 'earlier' }]),
+      )
+      write(partsFile(state()), JSON.stringify({ ...record(), images }))
+      expect(await up({ ...scene, check: true })).toMatchObject({ changed: [] })
+      expect((await up({ ...scene, before: [update], check: true })).changed).toContain('base-node-26-slim')
+    })
+
     const files = /the volume "files" of Deployment \S+\/server-deployment/
 
     test.each([
