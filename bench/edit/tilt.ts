@@ -2,7 +2,6 @@
 import assert from 'node:assert'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
-import { pipeline } from 'node:stream'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { apiPort } from '../../kube/api/cluster.ts'
@@ -15,7 +14,7 @@ const registry = `127.0.0.1:${labRegistry.pushPort}`
 /** Inside the namespace: each port on loopback leads to the Unix socket of its name. */
 const relayScript = `const net = require('node:net')
 for (const port of process.argv.slice(2))
-  net.createServer({ noDelay: true }, client => require('node:stream').pipeline(client, net.connect(port + '.sock'), client, () => {})).listen(Number(port), '127.0.0.1')`
+  net.createServer({ noDelay: true }, client => client.on('error', () => {}).pipe(net.connect(port + '.sock').on('error', () => client.destroy())).pipe(client)).listen(Number(port), '127.0.0.1')`
 
 /** Each app is a folder with a Dockerfile and k8s/app.yaml. Files outside of public/ need a build. */
 const tiltfile = (apps: readonly string[]): string => `allow_k8s_contexts(k8s_context())
@@ -58,7 +57,13 @@ ${buildah} push --quiet --tls-verify=false "$image"\n`,
     ['nfs', labRegistry.pushPort],
   ] as const) {
     const server = { host: await addressOf(lab, host), port, noDelay: true }
-    createServer(client => pipeline(client, connect(server), client, () => undefined))
+    // `pipeline` would drop the end of a response that a slow client has not yet read.
+    createServer(client =>
+      client
+        .on('error', () => undefined)
+        .pipe(connect(server).on('error', () => client.destroy()))
+        .pipe(client),
+    )
       .listen(join(folder, `${port}.sock`))
       .unref()
   }
