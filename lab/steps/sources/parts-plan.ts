@@ -47,15 +47,19 @@ export async function planParts(run: Run, wanted: Wanted): Promise<PartsPlan> {
     ...(stored && !isUpdate ? [stored] : []),
     ...usable(run.lab.mirror ? readPublishedSets(run.lab.mirror, cacheFolder()) : []),
   ]
-  const plan = await planFrom(run, wanted, preferred)
-  const fallbacks = [
-    ...usable(readImportedSets(cacheFolder())),
-    ...(restoredVersion === currentVersions.kubernetes ? [] : unrecordedSets),
-  ]
+  const imported = usable(readImportedSets(cacheFolder()))
+  const plan = await planFrom(run, wanted, preferred, imported)
+  const fallbacks = [...imported, ...(restoredVersion === currentVersions.kubernetes ? [] : unrecordedSets)]
   return plan.missing.length > 0 && fallbacks.length > 0 ? planFrom(run, wanted, [...preferred, ...fallbacks]) : plan
 }
 
-async function planFrom(run: Run, { required, optional }: Wanted, sets: readonly PartSet[]): Promise<PartsPlan> {
+/** `spareSets` give no parts, but the images that would otherwise have to be built. */
+async function planFrom(
+  run: Run,
+  { required, optional }: Wanted,
+  sets: readonly PartSet[],
+  spareSets: readonly PartSet[] = [],
+): Promise<PartsPlan> {
   const { stored } = partsOfRun(run)
   const exists = (part: string): boolean => findPart(cacheFolder(), run.stateFolder, part) !== undefined
   // A current kernel in the cache fits every set, so only the lab's own comes before it.
@@ -69,7 +73,7 @@ async function planFrom(run: Run, { required, optional }: Wanted, sets: readonly
   const choice = chooseParts(offered, requiredVersion(run), exists)
   const locate = (steps: readonly MirrorStep[]) =>
     Promise.all(applyChoice(choice, steps).map(async step => ({ step, part: await partOf(cacheFolder(), step) })))
-  const chosenImages = chooseImages(run, sets)
+  const chosenImages = chooseImages(run, sets, spareSets)
   const [needed, extra] = await Promise.all([locate(required(chosenImages.images)), locate(optional)])
   const used = [...needed, ...extra.filter(({ part }) => exists(part))].map(({ step, part }) => [step.name, part])
   // This run may need only some of the lab's parts.
@@ -99,7 +103,11 @@ function requiredVersion(run: Run): string | undefined {
   return pinned ?? (isOffered ? kept : undefined)
 }
 
-function chooseImages(run: Run, sets: readonly PartSet[]): Pick<LabParts, 'images' | 'officialImages'> {
+function chooseImages(
+  run: Run,
+  sets: readonly PartSet[],
+  spareSets: readonly PartSet[],
+): Pick<LabParts, 'images' | 'officialImages'> {
   const { stored, isUpdate } = partsOfRun(run)
   const own = isUpdate ? undefined : stored
   const [host] = run.lab.groups.get(labRegistry.group) ?? []
@@ -110,10 +118,10 @@ function chooseImages(run: Run, sets: readonly PartSet[]): Pick<LabParts, 'image
     const chosen = chooseBuild(run, current)
     if (chosen.fallback) return [imageId(current), { tag: chosen.tag, sources: chosen.tag }]
     const isRecorded = own !== undefined && imageId(current) in own.images
+    const buildIn = (set: PartSet) => withRecordedTag(set.images, current)
+    const builds = isRecorded ? [buildIn(own)] : [...sets.map(buildIn), current, ...spareSets.map(buildIn)]
     const { tag } =
-      (isRecorded ? [own] : sets)
-        .map(set => withRecordedTag(set.images, current))
-        .find(image => (isRecorded && hasRegistry) || imageCacheOf(run.lab.source).has(image)) ?? current
+      builds.find(image => (isRecorded && hasRegistry) || imageCacheOf(run.lab.source).has(image)) ?? current
     return [imageId(current), { tag, sources: current.tag }]
   })
   const keptOfficial = (path: string): string | undefined =>

@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process'
 import fs, { cpSync, existsSync, mkdirSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { hashOfFile } from '../../../engine/archive/hash-of-file.ts'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
@@ -21,7 +21,7 @@ import { currentVersions } from '../../../kube/lab-versions.ts'
 import { packageOf } from '../../../kube/source.ts'
 import { systemsFact } from '../../../kube/systems/system.ts'
 import { writeArchive } from '../../../mirror/archive/export.ts'
-import { unrecordedSets } from '../../../mirror/earlier-parts.ts'
+import { importedFile, unrecordedSets } from '../../../mirror/earlier-parts.ts'
 import { flannelProgram } from '../../../mirror/go-modules.ts'
 import { listKeptParts } from '../../../mirror/lab-links.ts'
 import { partsFile, readLabParts } from '../../../mirror/lab-parts.ts'
@@ -317,6 +317,21 @@ describe('a new lab', () => {
     writeReleasedCache()
     expect((await up(isNew)).failure).toBeDefined()
     expect(record()?.parts.kernel).not.toBe(oldKernel)
+  })
+
+  test('takes an image from an imported archive, unless the current one is built or it is updated', async () => {
+    await up({ ...isNew, lab: { ...labWith(), name: 'other' }, before: [compile] })
+    const addImage = (tag: string) => write(join(cacheFolder(), `images/mirror/probe-${tag}.json`), '{}')
+    const images = [{ name: 'probe', tag: 'earlier' }]
+    writeReleasedCache()
+    const steps = Object.fromEntries(Object.entries(released.parts).map(([name, part]) => [name, basename(part)]))
+    write(importedFile(cacheFolder()), JSON.stringify({ release: '0.9.0', versions: released.versions, steps, images }))
+    addImage('earlier')
+    const scene = { ...isNew, check: true }
+    expect(await up(scene)).toMatchObject({ probe: 'earlier', kubelet: `${currentVersions.kubernetes}-*`, changed: [] })
+    expect((await up({ ...scene, before: [update] })).probe).toBe(currentProbe)
+    addImage(currentProbe)
+    expect((await up(scene)).probe).toBe(currentProbe)
   })
 
   test.each([
