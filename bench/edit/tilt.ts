@@ -2,6 +2,7 @@
 import assert from 'node:assert'
 import { connect, createServer } from 'node:net'
 import { join } from 'node:path'
+import { relay } from '../../engine/play/run/ports.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { apiPort } from '../../kube/api/cluster.ts'
@@ -57,13 +58,7 @@ ${buildah} push --quiet --tls-verify=false "$image"\n`,
     ['nfs', labRegistry.pushPort],
   ] as const) {
     const server = { host: await addressOf(lab, host), port, noDelay: true }
-    // `pipeline` would drop the end of a response that a slow client has not yet read.
-    createServer(client =>
-      client
-        .on('error', () => undefined)
-        .pipe(connect(server).on('error', () => client.destroy()))
-        .pipe(client),
-    )
+    createServer(client => relay(client, connect(server)))
       .listen(join(folder, `${port}.sock`))
       .unref()
   }

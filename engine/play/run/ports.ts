@@ -268,9 +268,9 @@ async function raceRoutes(address: SocketAddress, tunnel: () => Promise<Duplex>)
 }
 
 /** Copies in both directions. Data that the remote end sent before it closed still reaches the client. */
-function relay(client: Socket, remote: Duplex): void {
+export function relay(client: Socket, remote: Duplex): void {
   remote.on('error', () => client.destroy()).on('close', () => client.destroySoon())
-  client.on('close', () => remote.destroy())
+  client.on('error', () => client.destroy()).on('close', () => remote.destroy())
   if (client.destroyed) remote.destroy()
   else client.pipe(remote).pipe(client)
 }

@@ -11,10 +11,10 @@ import { createServer as createHttpServer } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { join } from 'node:path'
-import { pipeline } from 'node:stream'
 import { createServer as createTlsServer } from 'node:tls'
 import { parse, stringify } from 'yaml'
 import { openCa } from '../../../engine/pki/authority.ts'
+import { relay } from '../../../engine/play/run/ports.ts'
 import type { ConfigMap } from '../../../kube/api/objects.ts'
 import { stringsAt } from '../../../kube/manifest/references.ts'
 import type { Cluster } from '../manifests/cluster.ts'
@@ -28,8 +28,7 @@ const controlPlaneRole = 'node-role.kubernetes.io/control-plane'
 const namespace = 'monitoring'
 const account = '/var/run/secrets/kubernetes.io/serviceaccount'
 
-const relayTo = (port: number) => (client: Socket) =>
-  void pipeline(client, connect(port, '127.0.0.1'), client, () => undefined)
+const relayTo = (port: number) => (client: Socket) => relay(client, connect(port, '127.0.0.1'))
 
 export class Stack {
   /** What the kubelets answer to a request for a log. */
@@ -94,9 +93,9 @@ export class Stack {
       response.end(this.logOf(new URL(url, 'https://kubelet'))),
     )
     await this.#listen(kubelet, ports.kubelet)
-    const relay = createServer(relayTo(this.#cluster.client.endpoint.port))
-    relay.on('connection', socket => this.#apiClosed.signal.addEventListener('abort', () => socket.destroy()))
-    await once(relay.listen({ port: 6443, signal: this.#apiClosed.signal }).unref(), 'listening')
+    const front = createServer(relayTo(this.#cluster.client.endpoint.port))
+    front.on('connection', socket => this.#apiClosed.signal.addEventListener('abort', () => socket.destroy()))
+    await once(front.listen({ port: 6443, signal: this.#apiClosed.signal }).unref(), 'listening')
   }
 
   /** For all programs of the system. The simulated kubelets keep their connections. */
