@@ -44,6 +44,8 @@ test('every word is on the page of playbooks, but for `ownRoles`, which `labPlay
 
 /** Variables whose default has changed on purpose. The changelog gives the gain and the upgrade step of each. */
 const changedDefaults = ['privateLogs']
+/** Errors about input that is now accepted. */
+const retiredErrors = ['manifest-name']
 
 describe.each(listReleasesWith('surface.json'))('release %s', release => {
   const recorded: Surface = JSON.parse(readFileSync(fixtureOf(release, 'surface.json'), 'utf8'), (key, value) =>
@@ -71,7 +73,7 @@ describe.each(listReleasesWith('surface.json'))('release %s', release => {
   })
 
   test('every recorded error code still has its explanation', () => {
-    expect(missing(recorded.errors, readErrorCodes(project))).toEqual([])
+    expect(missing(recorded.errors, [...readErrorCodes(project), ...retiredErrors])).toEqual([])
   })
 
   test('the package still has its commands, exports and inventories', async () => {
