@@ -5,8 +5,9 @@
 import type { Eventual } from '../../engine/resource/late.ts'
 import type { AnyResource } from '../../engine/resource/resource.ts'
 import { directory } from '../../engine/resources/directory.ts'
-import { mount } from '../../engine/resources/mount.ts'
-import { nfsExport, type OtherClients } from '../../engine/resources/nfs-export.ts'
+import { mount, mountAbsent } from '../../engine/resources/mount.ts'
+import { nfsExport, nfsExportAbsent, type OtherClients } from '../../engine/resources/nfs-export.ts'
+import { sh } from '../../engine/shell/sh.ts'
 
 /** Within the main export, so that a backup has it. images/volumes knows this name too. */
 export const claimsFolderIn = (exportPath: string): string => `${exportPath}/volumes/claims`
@@ -26,3 +27,19 @@ export const claimsExport = (
   to: Eventual<readonly string[]>,
   others: Eventual<OtherClients>,
 ): AnyResource => nfsExport({ path, to, options: ['rw', 'sync', 'subtree_check', 'no_root_squash'], others })
+
+/**
+ * The server keeps files open for its clients after the export has ended, so the mount is busy. It only shows the
+ * folder below it, and can be detached without a loss.
+ */
+export function claimsExportAbsent(path: string): readonly AnyResource[] {
+  const unmounted = mountAbsent(path)
+  const detached: typeof unmounted = {
+    ...unmounted,
+    async apply(on, ...rest) {
+      await on.run(sh`if mountpoint -q ${path}; then umount --lazy ${path}; fi`, { what: `detach ${path}` })
+      await unmounted.apply(on, ...rest)
+    },
+  }
+  return [nfsExportAbsent(path), detached]
+}

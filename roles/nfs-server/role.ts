@@ -5,15 +5,14 @@ import { aptPackages } from '../../engine/resources/apt-packages.ts'
 import { assertion } from '../../engine/resources/assertion.ts'
 import { directory } from '../../engine/resources/directory.ts'
 import { file } from '../../engine/resources/file.ts'
-import { mountAbsent } from '../../engine/resources/mount.ts'
 import { checkName, checkPath } from '../../engine/resources/names.ts'
-import { nfsExport, nfsExportAbsent, type OtherClients } from '../../engine/resources/nfs-export.ts'
+import { nfsExport, type OtherClients } from '../../engine/resources/nfs-export.ts'
 import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import type { AppSystem } from '../../kube/systems/app-ports.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
-import { claimsExport, claimsFolderIn, claimsMount } from './claims-export.ts'
+import { claimsExport, claimsExportAbsent, claimsFolderIn, claimsMount } from './claims-export.ts'
 import { dataFolder } from './data-folder.ts'
 
 /** Set while nodes leave the lab: they keep the export until they are drained. */
@@ -77,7 +76,7 @@ export const claimsExportWithdrawn = defineRole({
   name: nfsServer.name,
   summary: 'Stops exporting the folder for claims, and keeps its files.',
   vars: nfsServer.vars,
-  resources: ({ path }) => [nfsExportAbsent(claimsFolderIn(path)), mountAbsent(claimsFolderIn(path))],
+  resources: ({ path }) => claimsExportAbsent(claimsFolderIn(path)),
 })
 
 /** The folders that the volumes of apps, or of one app, name. Their modes stay: a database may need 0700. */

@@ -8,7 +8,6 @@ import { directoryAbsent } from '../../engine/resources/directory-absent.ts'
 import { fileAbsent } from '../../engine/resources/file.ts'
 import { hostsEntriesAbsent } from '../../engine/resources/hostname.ts'
 import { kernelModulesAbsent } from '../../engine/resources/kernel-modules.ts'
-import { mountAbsent } from '../../engine/resources/mount.ts'
 import { nfsExportAbsent } from '../../engine/resources/nfs-export.ts'
 import { sysctlAbsent } from '../../engine/resources/sysctl.ts'
 import { systemdUnitAbsent } from '../../engine/resources/unit.ts'
@@ -23,7 +22,7 @@ import { reloadGuard } from '../containerd/loaded-names.ts'
 import { snapshotTimerAbsent } from '../etcd-snapshots/role.ts'
 import { loadBalancer } from '../load-balancer/role.ts'
 import { nameServer } from '../name-server/role.ts'
-import { claimsFolderIn } from '../nfs-server/claims-export.ts'
+import { claimsExportAbsent, claimsFolderIn } from '../nfs-server/claims-export.ts'
 import { nfsServer } from '../nfs-server/role.ts'
 import { serviceNetworkAbsent } from '../service-network/role.ts'
 import { packagesRemoved } from './packages.ts'
@@ -105,8 +104,7 @@ grep -qsE '^[^#].*[[:space:]]nfs4?[[:space:]]' /etc/fstab && echo nfs-common
 
 const storageServicesAbsent = (view: RoleView): readonly AnyResource[] => [
   nfsExportAbsent(view.varsOf(nfsServer).path),
-  nfsExportAbsent(claimsFolderIn(view.varsOf(nfsServer).path)),
-  mountAbsent(claimsFolderIn(view.varsOf(nfsServer).path)),
+  ...claimsExportAbsent(claimsFolderIn(view.varsOf(nfsServer).path)),
   nfsExportAbsent(scheduledSnapshotFolder),
   fileAbsent('/etc/nfs.conf.d/andamio.conf'),
   ...['docker-registry', 'docker-registry-pull'].map(systemdUnitAbsent),

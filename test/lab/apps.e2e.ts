@@ -262,8 +262,15 @@ describe('platform', () => {
   })
 
   step('--prune-data removes the app, its systems and all data but that of a Retain volume', async () => {
+    const onStorage = (...words: readonly string[]) => exec(commandOf('ssh', 'nfs', '--', 'sudo', ...words))
+    const readServerStart = () => onStorage('systemctl', 'show', '--property=InvocationID,ActiveState', 'nfs-server')
+    // As at a boot, this makes the server require the mounts of its exports.
+    await onStorage('systemctl', 'daemon-reload')
+    const started = await readServerStart()
     await writeApps({})
     const { events } = await converge('--prune-data')
+    expect(await readServerStart(), 'the NFS server has kept running').toBe(started)
+    expect(await onStorage('cat', '/proc/mounts', '/var/lib/nfs/etab')).not.toContain('volumes/claims')
     const left = await findWritten()
     expect(namesOf(left), 'volumes with data').toEqual(['kept'])
     const path = dirname(left[0] ?? '')
