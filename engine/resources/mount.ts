@@ -172,6 +172,9 @@ const hasOtherSource = (current: Present<UnitState> | Absent, diffSource: (mount
 const markStale = (current: Present<UnitState> | Absent): Present<UnitState> | Absent =>
   current.is === 'present' ? { ...current, state: { ...current.state, stale: ['source'] } } : current
 
+/** Until a reload, nfs-server requires the mount of a folder that is no longer exported, and would stop with it. */
+const forgetRemovedExports = 'if [ -d /run/systemd/generator/nfs-server.service.d ]; then systemctl daemon-reload; fi\n'
+
 /**
  * Removes the mount, now and at boot, also one that was made by hand. Fails if it is in use. It is refused while a line
  * of fstab mounts it at boot, unless a role edits that file; the line then gets a warning. A tmpfs or ramfs that was
@@ -200,7 +203,7 @@ export function mountAbsent(where: string): Resource<MountState> {
     warnings: current =>
       linesAtBoot(current).map(line => `${formatPlace(line)} mounts ${where} at boot. ${adviseRemoval(line)}`),
     apply: async (on, current) => {
-      await on.run(unitRemoval(unit, path, hasLinks(stateOf(current))), {
+      await on.run(forgetRemovedExports + unitRemoval(unit, path, hasLinks(stateOf(current))), {
         what: `unmount ${where}`,
         timeoutSeconds: 180,
       })

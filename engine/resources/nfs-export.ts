@@ -225,9 +225,7 @@ export function nfsExportAbsent(path: string): Resource<ExportState> {
       ...(changes.length > 0 && mustEnd(current) ? warnOfExportRefusal(path, current, will) : []),
     ],
     apply: async on => {
-      // A generator makes nfs-server require the mount of each export. Until a reload, unmounting would stop the server.
-      const script = sh`rm -f -- ${file}; if command -v exportfs >/dev/null; then exportfs -ra; fi
-if [ -d /run/systemd/generator/nfs-server.service.d ]; then systemctl daemon-reload; fi`
+      const script = sh`rm -f -- ${file}; if command -v exportfs >/dev/null; then exportfs -ra; fi`
       await on.run(script, { what: `stop exporting ${path}` })
     },
   }
