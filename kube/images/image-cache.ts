@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { existsSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { copyFile, mkdir, readdir, readFile, rename, rm, stat, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { blobFile, type Descriptor, type Image, imageOf } from '../registry/oci-layout.ts'
@@ -26,6 +26,13 @@ export class ImageCache {
 
   has(image: ImageKey): boolean {
     return existsSync(this.#entry(image))
+  }
+
+  listTags(name: string): readonly string[] {
+    return (existsSync(this.#folder) ? readdirSync(this.#folder) : []).flatMap(file => {
+      const [, ofImage, tag = ''] = /^(.+)-(\w+)\.json$/.exec(file) ?? []
+      return ofImage === name ? tag : []
+    })
   }
 
   /** Undefined if the image is missing or incomplete, as after a power failure. */

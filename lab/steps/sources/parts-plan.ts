@@ -48,7 +48,8 @@ export async function planParts(run: Run, wanted: Wanted): Promise<PartsPlan> {
     ...usable(run.lab.mirror ? readPublishedSets(run.lab.mirror, cacheFolder()) : []),
   ]
   const imported = usable(readImportedSets(cacheFolder()))
-  const plan = await planFrom(run, wanted, preferred, imported)
+  // The inventory's archive is fetched only if something is missing.
+  const plan = await planFrom(run, wanted, preferred, run.lab.mirror ? [] : imported)
   const fallbacks = [...imported, ...(restoredVersion === currentVersions.kubernetes ? [] : unrecordedSets)]
   return plan.missing.length > 0 && fallbacks.length > 0 ? planFrom(run, wanted, [...preferred, ...fallbacks]) : plan
 }
@@ -114,14 +115,16 @@ function chooseImages(
   if (isForOneApp(run) || !host) return { images: own?.images ?? {}, officialImages: own?.officialImages ?? {} }
   const hasRegistry = (run.hosts.found.get(host)?.is ?? 'absent') !== 'absent'
   const { built, official } = listBundledImages(run.view(host))
+  const cache = imageCacheOf(run.lab.source)
   const images = built.map(current => {
     const chosen = chooseBuild(run, current)
     if (chosen.fallback) return [imageId(current), { tag: chosen.tag, sources: chosen.tag }]
     const isRecorded = own !== undefined && imageId(current) in own.images
     const buildIn = (set: PartSet) => withRecordedTag(set.images, current)
-    const builds = isRecorded ? [buildIn(own)] : [...sets.map(buildIn), current, ...spareSets.map(buildIn)]
-    const { tag } =
-      builds.find(image => (isRecorded && hasRegistry) || imageCacheOf(run.lab.source).has(image)) ?? current
+    // Where the image has been built before, its sources may have been edited.
+    const spares = spareSets.map(buildIn).filter(({ name, tag }) => cache.listTags(name).every(one => one === tag))
+    const builds = isRecorded ? [buildIn(own)] : [...sets.map(buildIn), ...spares]
+    const { tag } = builds.find(image => (isRecorded && hasRegistry) || cache.has(image)) ?? current
     return [imageId(current), { tag, sources: current.tag }]
   })
   const keptOfficial = (path: string): string | undefined =>

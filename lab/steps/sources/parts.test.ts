@@ -319,7 +319,7 @@ describe('a new lab', () => {
     expect(record()?.parts.kernel).not.toBe(oldKernel)
   })
 
-  test('takes an image from an imported archive, unless the current one is built or it is updated', async () => {
+  test('takes an image from an imported archive, unless it has a better source', async () => {
     await up({ ...isNew, lab: { ...labWith(), name: 'other' }, before: [compile] })
     const addImage = (tag: string) => write(join(cacheFolder(), `images/mirror/probe-${tag}.json`), '{}')
     const images = [{ name: 'probe', tag: 'earlier' }]
@@ -330,7 +330,9 @@ describe('a new lab', () => {
     const scene = { ...isNew, check: true }
     expect(await up(scene)).toMatchObject({ probe: 'earlier', kubelet: `${currentVersions.kubernetes}-*`, changed: [] })
     expect((await up({ ...scene, before: [update] })).probe).toBe(currentProbe)
-    addImage(currentProbe)
+    const lab = { ...labWith(), mirror: { archive: join(folder, 'newer.tar'), sha256: 'a'.repeat(64) } }
+    expect((await up({ ...scene, lab })).changed, "the inventory's archive is imported").toEqual(['images'])
+    addImage('beforeAnEdit')
     expect((await up(scene)).probe).toBe(currentProbe)
   })
 
