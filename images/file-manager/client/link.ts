@@ -19,8 +19,11 @@ interface LinkOptions {
   readonly report: Pick<Reporter, 'emit'>
 }
 
-/** Connection attempts are staggered and may overlap; each may reach a different server. */
-const maxAttempts = 4
+/**
+ * Connection attempts are staggered and may overlap; each may reach a different server. While one of three servers is
+ * on a lost node, all of them go there once in 6,561 times.
+ */
+const maxAttempts = 8
 const attemptDelayMs = 2_000
 const retryDelayMs = 250
 /** Errors that another attempt would not change. */

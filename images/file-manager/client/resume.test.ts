@@ -194,3 +194,10 @@ test('a session continues after its server and its broker were stopped', async (
   await gate.close()
   expect(await client.run('lls')).toBe(69)
 })
+
+test('a session opens although seven connections in a row reach no server', async () => {
+  const { gate, client: start } = await lab()
+  gate.drops = 7
+  expect((await start().link.session()).usable).toBe(true)
+  expect(gate.drops).toBe(0)
+})

@@ -9,6 +9,8 @@ export class Relay {
   relayedBytes = 0
   /** Number of connections so far. */
   accepted = 0
+  /** Number of the next connections that reach no server. */
+  drops = 0
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
   #watch: { readonly at: number; act(): void } | undefined
@@ -61,6 +63,11 @@ export class Relay {
 
   #forward(from: Socket): void {
     this.accepted++
+    if (this.drops > 0) {
+      this.drops--
+      from.destroy()
+      return
+    }
     const to = connect(this.target, '127.0.0.1')
     for (const [one, other] of [
       [from, to],
