@@ -10,7 +10,7 @@ import * as systems from '../lab/inventory/systems.ts'
 import * as vocabulary from '../lab/program/vocabulary.ts'
 import { fixtureOf, listReleasesWith } from '../lab/testing/releases.ts'
 import { parseCommands, parseHelp, readCheckSources, readErrorCodes, type Surface } from '../lab/testing/surface.ts'
-import type * as Recorded from './fixtures/releases/de8754f2/types.ts'
+import type * as Recorded from './fixtures/releases/344e14ad/types.ts'
 
 /*
  * What users' programs rely on, as the previous release had it. More may be added; what is recorded must keep working.
@@ -42,15 +42,8 @@ test('every word is on the page of playbooks, but for `ownRoles`, which `labPlay
   ])
 })
 
-/** Variables whose default has changed on purpose. The changelog gives the gain and the upgrade step of each. */
-const changedDefaults = ['privateLogs']
-/** Errors about input that is now accepted. */
-const retiredErrors = ['manifest-name']
-
 describe.each(listReleasesWith('surface.json'))('release %s', release => {
-  const recorded: Surface = JSON.parse(readFileSync(fixtureOf(release, 'surface.json'), 'utf8'), (key, value) =>
-    changedDefaults.includes(key) ? expect.anything() : value,
-  )
+  const recorded: Surface = JSON.parse(readFileSync(fixtureOf(release, 'surface.json'), 'utf8'))
   const { commands, exports, inventories, checks } = recorded
 
   test.each(Object.entries(recorded.programs))(
@@ -73,7 +66,7 @@ describe.each(listReleasesWith('surface.json'))('release %s', release => {
   })
 
   test('every recorded error code still has its explanation', () => {
-    expect(missing(recorded.errors, [...readErrorCodes(project), ...retiredErrors])).toEqual([])
+    expect(missing(recorded.errors, readErrorCodes(project))).toEqual([])
   })
 
   test('the package still has its commands, exports and inventories', async () => {
@@ -85,9 +78,7 @@ describe.each(listReleasesWith('surface.json'))('release %s', release => {
   })
 
   test('systems still have their variables, defaults and check ids', () => {
-    // The changelog has an upgrade step for each default that has changed.
-    const monitoring = { name: 'monitoring', vars: { installed: false, privateLogs: true } }
-    expect(systems).toMatchObject({ ...recorded.systems, monitoring })
+    expect(systems).toMatchObject(recorded.systems)
     const sources = readCheckSources(project)
     expect(checks.filter(id => !sources.includes(`'${id}'`))).toEqual([])
   })

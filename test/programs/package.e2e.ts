@@ -156,7 +156,7 @@ step('its resources accept all that those of the previous release accept', async
       join(installed, `${release}.d.mts`),
       // A program's resources come from the installed release.
       (await succeeds(project, ['git', 'show', `${release}:playbooks/lib/index.d.mts`])).replace(
-        'Resource<any, any>',
+        'Resource<Json, unknown>',
         'never',
       ),
     )
