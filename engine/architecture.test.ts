@@ -1,11 +1,9 @@
 import { existsSync, readFileSync } from 'node:fs'
-import { readdir, readFile } from 'node:fs/promises'
-import { dirname, join, normalize, relative } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { readFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { code, importsOf, isTest, root, sources } from './architecture/sources.ts'
 import { findCycles } from './testing/cycles.ts'
-
-const root = fileURLToPath(new URL('..', import.meta.url))
 
 /** Allowed imports between top folders. A folder may always import itself. */
 const folders: Readonly<Record<string, readonly string[]>> = {
@@ -44,41 +42,6 @@ const base = [
 
 const LONGEST = 500
 
-interface Source {
-  readonly path: string
-  readonly text: string
-  readonly imports: readonly string[]
-}
-
-/** Removes comments, and the end of strings with `//`, which does not matter here. */
-const code = (text: string) => text.replace(/\/\*[\s\S]*?\*\//g, '').replace(/(^|[^:'"`])\/\/.*$/gm, '$1')
-
-const sources = await readSources()
-/** Whether a file is a test or is used only by tests. */
-const isTest = ({ path }: Pick<Source, 'path'>) => /\.test\.ts$|-fixture\.ts$|\/(testing|samples)\//.test(path)
-
-async function readSources(): Promise<Source[]> {
-  const found: Source[] = []
-  for (const folder of [...Object.keys(folders), ...around]) {
-    const files = await readdir(join(root, folder), { recursive: true, withFileTypes: true }).catch(() => [])
-    for (const file of files) {
-      if (!file.isFile() || !/\.(ts|mjs)$/.test(file.name)) continue
-      const path = relative(root, join(file.parentPath, file.name))
-      const text = await readFile(join(root, path), 'utf8')
-      found.push({ path, text, imports: importsOf(path, text) })
-    }
-  }
-  return found
-}
-
-/** Static, type-only and dynamic imports; relative ones as paths from the root. */
-function importsOf(path: string, text: string): string[] {
-  const named = [...code(text).matchAll(/(?:\bfrom|\bimport|\bimport\()\s*'([@a-z.][^'\n]*)'/g)].map(
-    ([, name = '']) => name,
-  )
-  return named.map(name => (name.startsWith('.') ? normalize(join(dirname(path), name)) : name))
-}
-
 /** A file's top folder, and its layer there. A subfolder is a layer of its own if the order lists it. */
 function partOf(path: string): [folder: string, layer: string] {
   const [folder = '', layer = '', subfolder] = path.split('/')
@@ -105,7 +68,7 @@ function wrong(from: string, to: string): string | undefined {
   if ([from, to].every(path => path.startsWith('engine/play/'))) return wrongInPlay(from, to)
   const layers = orders[folder]?.split(' ')
   if (!layers || layer === otherLayer || base.includes(to)) return undefined
-  if (from === 'engine/architecture.test.ts') return undefined // it belongs to no layer
+  if (from.startsWith('engine/architecture')) return undefined // these tests belong to no layer
   // Outside the engine, the order holds neither for tests nor for the files beside the folders, such as versions.ts.
   if (folder !== 'engine' && (isTest({ path: from }) || [layer, otherLayer].some(name => name.endsWith('.ts'))))
     return undefined
