@@ -5,7 +5,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { identify, type ProcessIdentity } from '../../process/identity.ts'
 import { labsFolder, stateFolder } from '../../state/folders.ts'
 import { useEmptyFolder } from '../../testing/scratch.ts'
-import { type Holder, lockLab, removalLockPath, removeStaleLock } from './lab-lock.ts'
+import { findLockHolder, type Holder, lockLab, removalLockPath, removeStaleLock } from './lab-lock.ts'
 
 const folder = useEmptyFolder()
 
@@ -81,6 +81,21 @@ it('has one winner when many processes find a stale lock', async () => {
     expect(won).toHaveLength(1)
     await won[0]?.value.release()
   }
+})
+
+it.each([
+  ['empty', ''],
+  ['cut off', '{"process":{"pid":1,"start'],
+  ['zeroed', '\0'.repeat(160)],
+  ['without a holder', 'null'],
+])('has no holder, and one winner, if a power loss has left it and its removal lock %s', async (_, text) => {
+  await writeFile(lockPath, text)
+  await writeFile(removalLockPath(lockPath, 'damaged'), text)
+  expect(await findLockHolder(folder)).toBeUndefined()
+  const tries = await Promise.allSettled(Array.from({ length: 8 }, () => lockLab(folder, 'down')))
+  const refusals = tries.flatMap(attempt => (attempt.status === 'rejected' ? attempt.reason.failure?.code : []))
+  expect(refusals).toEqual(Array(7).fill('lab-locked'))
+  expect(await readdir(folder)).toEqual(['lock'])
 })
 
 describe('a stale lock that another run is removing', () => {

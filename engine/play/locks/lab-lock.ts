@@ -51,11 +51,11 @@ export async function lockLab(stateFolder: string, playbook: string): Promise<La
 
 /** Returns the run that holds the lab's lock, for read-only callers; undefined if none does or none is visible. */
 export async function findLockHolder(stateFolder: string): Promise<Holder | undefined> {
-  const holder = await readHolder(join(stateFolder, 'lock')).catch((error: NodeJS.ErrnoException) => {
+  const content = await readLock(join(stateFolder, 'lock')).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'EACCES') return undefined
     throw error
   })
-  return holder && (await isAlive(holder.process)) ? holder : undefined
+  return findRunning(content)
 }
 
 /** Throws `lab-locked` as `lockLab` would, without taking the lock. */
@@ -86,10 +86,11 @@ function ignoreNotEmpty(error: NodeJS.ErrnoException): void {
 
 /** Removes the lock of a dead run; throws if its holder is alive. */
 async function removeIfStale(path: string, ownFile: string): Promise<void> {
-  const holder = await readHolder(path)
-  if (!holder) return
-  if (await isAlive(holder.process)) throw locked(path, holder)
-  await removeStaleLock(path, holder, ownFile)
+  const content = await readLock(path)
+  if (!content) return
+  const holder = await findRunning(content)
+  if (holder) throw locked(path, holder)
+  await removeStaleLock(path, content, ownFile)
 }
 
 function locked(path: string, holder: Holder): AndamioError {
@@ -114,15 +115,23 @@ export interface Holder {
   readonly since: string
 }
 
+/** A running process only ever links a complete file. So a damaged one is from before a power loss, and is stale. */
+type LockContent = Holder | 'damaged'
+
 /** Returns undefined if there is no such file. */
-async function readHolder(path: string): Promise<Holder | undefined> {
+async function readLock(path: string): Promise<LockContent | undefined> {
   try {
-    return JSON.parse(await readFile(path, 'utf8')) as Holder
+    const holder = JSON.parse(await readFile(path, 'utf8')) as Holder | null
+    return holder?.process?.pid ? holder : 'damaged'
   } catch (error) {
+    if (error instanceof SyntaxError) return 'damaged'
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw error
   }
 }
+
+const findRunning = async (content: LockContent | undefined): Promise<Holder | undefined> =>
+  typeof content === 'object' && (await isAlive(content.process)) ? content : undefined
 
 /** Hard-links a finished file to a second name; false if that name exists. */
 async function tryLink(from: string, to: string): Promise<boolean> {
@@ -139,7 +148,7 @@ async function tryLink(from: string, to: string): Promise<boolean> {
  * Path of the removal lock for the lock of a dead run. With several dead runs, each later run died while holding the
  * removal lock of the one before.
  */
-export const removalLockPath = (path: string, ...dead: readonly Holder[]): string =>
+export const removalLockPath = (path: string, ...dead: readonly LockContent[]): string =>
   `${path}.${createHash('sha256').update(JSON.stringify(dead)).digest('hex').slice(0, 32)}`
 
 /**
@@ -149,20 +158,20 @@ export const removalLockPath = (path: string, ...dead: readonly Holder[]): strin
  * dead lock exists, because another process could take it between check and removal. If another process is removing the
  * lock, returns so that the caller can retry.
  */
-export async function removeStaleLock(path: string, dead: Holder, ownFile: string): Promise<void> {
+export async function removeStaleLock(path: string, dead: LockContent, ownFile: string): Promise<void> {
   const deadHolders = [dead]
   const removalLocks = [removalLockPath(path, dead)]
   for (let lock = removalLocks[0] as string; !(await tryLink(ownFile, lock)); lock = removalLocks.at(-1) as string) {
-    const other = await readHolder(lock)
+    const other = await readLock(lock)
     if (!other) return
-    if (await isAlive(other.process)) return setTimeout(20)
+    if (await findRunning(other)) return setTimeout(20)
     deadHolders.push(other)
     removalLocks.push(removalLockPath(path, ...deadHolders))
   }
   let exists = true
   try {
     // The previous holder of the removal lock may have removed the dead lock already.
-    const current = JSON.stringify(await readHolder(path))
+    const current = JSON.stringify(await readLock(path))
     if (current === JSON.stringify(dead)) await rm(path, { force: true })
     exists = false
   } finally {
