@@ -5,6 +5,15 @@ import { basename, join } from 'node:path'
 import { list, type ReadEntry } from 'tar'
 import * as z from 'zod'
 import { fromTarFile } from '../../engine/archive/read-tar.ts'
+import {
+  findGitFolder,
+  hasSecretContent,
+  isExample,
+  isInPackage,
+  isSecretFile,
+  maxSecretBytes,
+  readSmallFile,
+} from '../../engine/archive/secret-files.ts'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
 import { displayPath } from '../../engine/inventory/text-file.ts'
 import { defineFact } from '../../engine/play/roles/fact.ts'
@@ -24,52 +33,18 @@ export interface SecretRules {
 export const noSecretRules: SecretRules = { secretFiles: [], publicFiles: [] }
 export const secretRulesFact = defineFact<SecretRules>('secret files')
 
-/** No key is larger. Of a larger file, only the name counts, unless it is as large as a known secret. */
-const maxKeyBytes = 64 * 1024
-
-/** Packages bring test keys, sample settings and repositories, which are public already. */
-const packageFolder =
-  /\/(node_modules|(site|dist)-packages|vendor|gems|pkg\/mod|\.(cargo|npm|nvm|m2|gradle|cache)|conda\/pkgs)\/|^\/usr\/(local\/)?(share\/(doc|cmake[^/]*|dns)|lib|go)\/|\/ssl-cert-snakeoil\.key$/
-
-const exampleName = /[._-](example|sample|template|tpl|dist|defaults)(\.|$)|^(example|sample|template)\./i
-const envName = /\.env$|^\.env\.(?!.*\b(age|enc|gpg|vault|[cm]?[jt]s|md)$)/
-const loginPath = /\/(\.git-credentials|\.netrc|\.aws\/credentials|\.kube\/config|\.docker\/config\.json)$/
-const keyName = /^id_(rsa|dsa|ecdsa|ed25519)$|\.(key|p12|pfx|ppk)$|(^|[._-]|priv)key\.pem$/
-
-/** At the start of a file, or with a key's data inside other text, such as JSON. A program may name only the header. */
-const privateKey =
-  /^\W*-----BEGIN [A-Z ]*PRIVATE KEY|PRIVATE KEY( BLOCK)?-----(\s|\\[rn])+[A-Za-z0-9+/]{40}|AGE-SECRET-KEY-1\w{58}/
-/** A kubeconfig's key, which is PEM in base64, or an AWS key other than those of its manuals. */
-const loginText = /client-key-data"?: *"?LS0tLS1CRUdJTi|aws_secret_access_key *= *"?(?!\S*EXAMPLE)[a-z0-9+/]{40}/i
-const publicPart = /-----BEGIN [A-Z ]*(CERTIFICATE|PUBLIC KEY)|^ssh-\w+ AAAA/
-
-const isPublic = (text: string): boolean => publicPart.test(text) && !text.includes('PRIVATE KEY')
-
-/** `text` is undefined for a large file. */
-function isPlainlySecret(path: string, text: string | undefined): boolean {
-  const name = basename(path)
-  if (packageFolder.test(path) || text?.trim() === '') return false
-  if (text !== undefined && (privateKey.test(text) || loginText.test(text))) return true
-  if (exampleName.test(name)) return false
-  return envName.test(name) || loginPath.test(path) || (keyName.test(name) && text !== undefined && !isPublic(text))
-}
-
-/** The `.git` folder that a path lies in. */
-const findGitFolder = (path: string): string | undefined =>
-  packageFolder.test(path) ? undefined : /^(.*?\/\.git)\//.exec(path)?.[1]
-
-const readSmallFile = (path: string): string | undefined =>
-  statSync(path).size > maxKeyBytes ? undefined : readFileSync(path, 'latin1')
-
 const isAllowed = (path: string, { publicFiles }: SecretRules): boolean =>
   publicFiles.some(allowed => isWithin(path, allowed))
 
-function isDeclaredSecret(path: string, { secretFiles }: SecretRules): boolean {
-  if (!secretFiles.includes(path) || exampleName.test(basename(path))) return false
-  if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return false
-  const text = readSmallFile(path)
-  return text === undefined || (text.trim() !== '' && !isPublic(text))
-}
+const isDeclaredSecret = (path: string, { secretFiles }: SecretRules): boolean =>
+  secretFiles.includes(path) &&
+  statSync(path, { throwIfNoEntry: false })?.isFile() === true &&
+  hasSecretContent(path, readSmallFile(path))
+
+/** A kubeconfig may have a token in place of a key. */
+const isPlainlySecret = (path: string, content: Buffer | undefined): boolean =>
+  isSecretFile(path, content) ||
+  (path.endsWith('/.kube/config') && !isInPackage(path) && hasSecretContent(path, content))
 
 /** The absolute paths of the secret files and `.git` folders among these files of a build context. */
 function findInContext(folder: string, files: readonly string[], rules: SecretRules): readonly string[] {
@@ -79,7 +54,7 @@ function findInContext(folder: string, files: readonly string[], rules: SecretRu
     if (git) return join(folder, git)
     if (!lstatSync(path, { throwIfNoEntry: false })?.isFile()) return []
     if (isDeclaredSecret(path, rules)) return path
-    return !packageFolder.test(`/${file}`) && isPlainlySecret(`/${file}`, readSmallFile(path)) ? path : []
+    return !isInPackage(`/${file}`) && isPlainlySecret(`/${file}`, readSmallFile(path)) ? path : []
   })
   return [...new Set(found)]
 }
@@ -172,9 +147,9 @@ export async function assertNoSecretInLayers(
   function judge(path: string, content: Buffer | undefined): void {
     const originals = known.filter(secret => content?.equals(secret.content))
     if (originals.some(({ isAllowed }) => isAllowed)) return
-    const text = content && content.length <= maxKeyBytes ? content.toString('latin1') : undefined
+    const small = content && content.length <= maxSecretBytes ? content : undefined
     // An example may have the same content as the file that was copied from it.
-    if ((originals.length > 0 && !exampleName.test(basename(path))) || isPlainlySecret(path, text)) paths.add(path)
+    if ((originals.length > 0 && !isExample(path)) || isPlainlySecret(path, small)) paths.add(path)
   }
   async function onEntry(entry: ReadEntry): Promise<void> {
     const path = join('/', entry.path)
@@ -182,7 +157,7 @@ export async function assertNoSecretInLayers(
     const git = findGitFolder(path)
     if (git) {
       if (!isGitAllowed) paths.add(git)
-    } else if (entry.size <= maxKeyBytes || known.some(({ content }) => content.length === entry.size))
+    } else if (entry.size <= maxSecretBytes || known.some(({ content }) => content.length === entry.size))
       judge(path, Buffer.from(await entry.arrayBuffer()))
     else judge(path, undefined)
   }
