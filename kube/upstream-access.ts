@@ -1,5 +1,3 @@
-// How hosts reach upstream: the inventory's proxy, registry mirrors and logins.
-import { readFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import * as z from 'zod'
 import { isLoopback } from '../engine/connection/proxy.ts'
@@ -9,6 +7,7 @@ import { listOf, strictObject } from '../engine/inventory/provider-fields.ts'
 import { parseCertificate } from '../engine/pki/renewal.ts'
 import type { RoleView } from '../engine/play/roles/role.ts'
 import { secretFile } from '../engine/play/secrets/operator-secrets.ts'
+import { readText } from '../engine/state/text-file.ts'
 import type { PullSettings } from './registry/inspect.ts'
 import { upstreamVars } from './upstream.ts'
 
@@ -115,7 +114,7 @@ const readCredentials = ({ user, passwordFile, caFile }: Credentials): Omit<Pull
 
 function readCa(file: string): string {
   try {
-    const pem = readFileSync(file.replace(/^~/, homedir), 'utf8')
+    const pem = readText(file.replace(/^~/, homedir), { hasComments: true })
     if (!parseCertificate(pem) || pem.includes('PRIVATE KEY')) throw new Error('expected only certificates, as PEM')
     return pem
   } catch (error) {

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs'
-import { mkdir, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { CertificateAuthority } from '../engine/pki/authority.ts'
@@ -15,6 +15,7 @@ import {
 } from '../engine/process/daemon.ts'
 import { runProgram } from '../engine/process/run.ts'
 import type { Namespace } from '../engine/provider/provider.ts'
+import { writeFileAtomically } from '../engine/state/atomic.ts'
 import { operatorPorts } from '../engine/state/subnet.ts'
 import type { AptOrigin, RegistryMirror, Source } from '../kube/source.ts'
 import { images } from '../kube/versions.ts'
@@ -53,7 +54,7 @@ export async function startMirror(options: ServeOptions, signal: AbortSignal): P
   await options.authority.server(certificateName, [options.address])
   const { apt, registry, configuration } = await daemonsOf(options)
   await mkdir(registry.folder, { recursive: true, mode: 0o700 })
-  await writeFile(configurationFile(options.stateFolder), configuration, { mode: 0o600 })
+  writeFileAtomically(configurationFile(options.stateFolder), configuration)
   await Promise.all([startDaemon(apt, signal), startDaemon(registry, signal)])
 }
 

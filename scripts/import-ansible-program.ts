@@ -1,10 +1,10 @@
-import { writeFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { type AndamioError, exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { labName } from '../engine/inventory/names.ts'
 import { resolveDocPaths } from '../engine/report/manuals.mjs'
 import { counted } from '../engine/report/text.ts'
+import { createFile } from '../engine/state/atomic.ts'
 import { type Converted, convert } from './ansible/convert.ts'
 import type { AnsibleInventory } from './ansible/model.ts'
 import { readAnsible } from './ansible/read.ts'
@@ -109,7 +109,7 @@ function parseRenames(given: readonly string[], known: readonly string[]): Reado
 
 function writeNew(path: string, text: string): void {
   try {
-    writeFileSync(path, text, { flag: 'wx' })
+    createFile(path, text)
   } catch (error) {
     throw fileUnwritable(path, error)
   }

@@ -1,8 +1,8 @@
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { resolve } from 'node:path'
+import { existsSync, readFileSync } from 'node:fs'
 import { Argument } from 'commander'
-import { exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
+import { exitCode, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
+import { createFiles } from '../engine/state/atomic.ts'
 import { builtInNames } from '../lab/inventory/own-roles.ts'
 import { runScript, scriptCommand } from './program.ts'
 
@@ -28,15 +28,9 @@ export function newRoleProgram(args: readonly string[]): Promise<number> {
       })
     if (existsSync(folder))
       throw usageError({ message: `${folder} exists already`, next: 'Choose another name, or remove it.' })
-    try {
-      mkdirSync(folder, { recursive: true })
-      for (const file of ['role.mjs', 'example.service']) {
-        const source = readFileSync(new URL(`new-role/${file}.in`, import.meta.url), 'utf8')
-        writeFileSync(resolve(folder, file), source.replaceAll('NAME', name))
-      }
-    } catch (error) {
-      throw fileUnwritable(folder, error)
-    }
+    const sourceOf = (file: string) => readFileSync(new URL(`new-role/${file}.in`, import.meta.url), 'utf8')
+    const files = ['role.mjs', 'example.service']
+    createFiles(files.map(file => [`${folder}/${file}`, sourceOf(file).replaceAll('NAME', name)]))
     process.stdout.write(`Wrote ${folder}/role.mjs and ${folder}/example.service.
 
 Try it on a scratch host:

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import { AndamioError, exitCode } from '../errors.ts'
 import { runProgram } from '../process/run.ts'
+import { decodeText } from '../state/text-file.ts'
 import type { SshEndpoint } from './connection.ts'
 import {
   addKnownHost,
@@ -154,7 +155,7 @@ async function findRevocationReason(key: Buffer, file: string): Promise<string |
   if (content instanceof Error) return `the list of revoked keys cannot be read: ${content.message}`
   const revoked = `revoked by ${file}`
   if (!content.subarray(0, 6).equals(Buffer.from('SSHKRL')))
-    return content.toString().includes(key.toString('base64')) ? revoked : undefined
+    return decodeText(content).includes(key.toString('base64')) ? revoked : undefined
   // ssh-keygen opens its input by path, which fails for Node's pipes, because they are sockets.
   const script = 'cat | ssh-keygen -Q -f "$1" /dev/stdin'
   const stdin = knownHostLine('', key).trimStart()

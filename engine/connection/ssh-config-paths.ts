@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { closeSync, fstatSync, openSync, readdirSync, readFileSync } from 'node:fs'
 import { homedir, hostname, userInfo } from 'node:os'
 import { type AndamioError, usageError } from '../errors.ts'
+import { toText } from '../state/text-file.ts'
 
 /** An error in an ssh_config file. No host has been contacted yet. */
 export const sshConfigError = (place: string, message: string, next?: string): AndamioError =>
@@ -89,7 +90,7 @@ export function readLines(path: string, skipPermissionCheck: boolean): readonly 
         'others may write to this file, so ssh refuses it',
         `chmod go-w ${shown}; it must belong to you or to root.`,
       )
-    return parseLines(readFileSync(file, 'utf8'), shown)
+    return parseLines(toText(readFileSync(file), shown, { hasComments: true }), shown)
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     if (code === undefined) throw error

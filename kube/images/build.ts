@@ -1,4 +1,4 @@
-import { chmod, cp, lstat, lutimes, mkdir, mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises'
+import { chmod, cp, lstat, lutimes, mkdir, mkdtemp, readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import { AndamioError } from '../../engine/errors.ts'
@@ -6,6 +6,7 @@ import { defineFact } from '../../engine/play/roles/fact.ts'
 import { identify } from '../../engine/process/identity.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { cacheFolder } from '../../engine/state/folders.ts'
+import { readText } from '../../engine/state/text-file.ts'
 import { type Image, readImage } from '../registry/oci-layout.ts'
 import { loadImage } from './archive.ts'
 import { BuildCache } from './build-cache.ts'
@@ -119,7 +120,7 @@ async function buildFromBaseImages(
     const folder = await baseFolder?.(base)
     if (folder !== undefined) bases.set(base.reference, folder)
   }
-  const text = await readFile(request.dockerfile, 'utf8')
+  const text = readText(request.dockerfile, { hasComments: true })
   // Users do not edit the bundled images, so their layers are not worth the disk space.
   // buildah loses the SHELL setting between the layers of an OCI image.
   const layerKey = isBundled(request.dockerfile) || /^\s*SHELL\b/im.test(text) ? undefined : request.tag
@@ -285,7 +286,7 @@ const buildah: Builder = {
     const { name, tag, context, scratch, into } = request
     const image = `localhost/andamio-build/${name}:${tag}`
     const dockerfile = join(scratch, 'Containerfile')
-    const source = { ...request, file: request.dockerfile, text: await readFile(request.dockerfile, 'utf8') }
+    const source = { ...request, file: request.dockerfile, text: readText(request.dockerfile, { hasComments: true }) }
     await writeFile(dockerfile, (await adaptDockerfile(source)).text)
     await mkdir(into)
     const env = areBuildsUntrusted() ? withoutLogins(await packageSources()).proxies : {}

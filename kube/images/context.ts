@@ -3,6 +3,7 @@ import { closeSync, existsSync, lstatSync, openSync, readlinkSync, readSync, sta
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { usageError } from '../../engine/errors.ts'
+import { toText } from '../../engine/state/text-file.ts'
 import type { SavedImage } from './archive.ts'
 import { findMirrorBaseImage, recipeOf } from './base-images.ts'
 import { assertWithinSizeLimit, listContext, readBuildFile, withParents } from './context-files.ts'
@@ -120,7 +121,7 @@ export function readBuild({ name, dockerfile, args, target }: ImageBuild, platfo
       place: dockerfile,
       next: 'Create it, or correct the name or the paths of the image.',
     })
-  const text = readBuildFile(dockerfile).toString()
+  const text = toText(readBuildFile(dockerfile), dockerfile, { hasComments: true })
   const instructions = readDockerfile(text, dockerfile)
   const stages = neededStages(instructions, dockerfile, platform, args, target)
   const bases = stages.flatMap(({ images }) => images)

@@ -1,6 +1,7 @@
 // Where a file of the build context ends up in the image, if nothing but a `COPY` stands between the two.
-import { lstatSync, readFileSync } from 'node:fs'
+import { lstatSync } from 'node:fs'
 import { basename, join, relative, resolve } from 'node:path/posix'
+import { peekText } from '../../engine/state/text-file.ts'
 import { type ImageContext, readBuild } from './context.ts'
 import { isPattern, selectCopied, withParents } from './context-files.ts'
 import { contextSources, expandKnown, type Instruction, isWithin, splitCopy, withoutPattern } from './dockerfile.ts'
@@ -141,7 +142,7 @@ export class CopyTargets {
     const { folder, files } = this.#image
     this.#hasInstallScripts ??= files
       .filter(file => basename(file) === 'package.json' && !file.includes('node_modules/'))
-      .some(file => /"((pre|post)?(install|prepare)|prepublish)"\s*:/.test(readFileSync(join(folder, file), 'utf8')))
+      .some(file => /"((pre|post)?(install|prepare)|prepublish)"\s*:/.test(peekText(join(folder, file))))
     return this.#hasInstallScripts
   }
 

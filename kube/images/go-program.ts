@@ -1,8 +1,9 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, readdirSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Emit } from '../../engine/report/events.ts'
+import { readText } from '../../engine/state/text-file.ts'
 import type { GoToolchainSource, GoVariables, ImageProgram, ImageSource } from './program.ts'
 import { fileChecksums, runTool, tryTool } from './tool.ts'
 
@@ -100,7 +101,7 @@ const isPackage = (folder: string): boolean =>
 const toolIn = (folder: string): string | undefined => {
   if (!isPackage(folder)) return undefined
   const tool = new RegExp(`^(?:tool )?\\s*([\\w.-]+/\\S+/${basename(folder)})$`, 'm')
-  return tool.exec(readFileSync(join(dirname(folder), 'go.mod'), 'utf8'))?.[1]
+  return tool.exec(readText(join(dirname(folder), 'go.mod')))?.[1]
 }
 
 const goSources = (module: string): readonly string[] =>
@@ -109,7 +110,7 @@ const goSources = (module: string): readonly string[] =>
     .sort()
 
 function moduleName(folder: string): string {
-  const module = /^module\s+(\S+)/m.exec(readFileSync(join(folder, 'go.mod'), 'utf8'))?.[1]
+  const module = /^module\s+(\S+)/m.exec(readText(join(folder, 'go.mod')))?.[1]
   if (!module) throw new TypeError(`${join(folder, 'go.mod')} names no module`)
   return module.split('/').at(-1) ?? module
 }

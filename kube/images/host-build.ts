@@ -1,7 +1,7 @@
 // Builds an image with buildah on a host of the lab, and pushes it from there.
 
 import { createWriteStream } from 'node:fs'
-import { mkdtemp, readFile, writeFile } from 'node:fs/promises'
+import { mkdtemp, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { finished } from 'node:stream/promises'
@@ -10,6 +10,7 @@ import { AndamioError } from '../../engine/errors.ts'
 import type { HostWriter } from '../../engine/resource/host.ts'
 import { installPackages } from '../../engine/resources/apt-packages.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
+import { readText } from '../../engine/state/text-file.ts'
 import { findLogin, type RegistryLogin } from '../registry/docker-login.ts'
 import { hostEnvironment } from '../upstream-access.ts'
 import { copyContext, createBuildFolder } from './build.ts'
@@ -93,7 +94,12 @@ const compilerMiB = 700
 async function prepareBuilds(image: ImageContext, folder: string, builder: BuilderHost): Promise<readonly Build[]> {
   const prepare = async (name: string, context: ImageContext, options: readonly string[]): Promise<Build> => {
     const file = context.dockerfile
-    const source = { file, text: await readFile(file, 'utf8'), context: join(folder, name), cacheKey: context.tag }
+    const source = {
+      file,
+      text: readText(file, { hasComments: true }),
+      context: join(folder, name),
+      cacheKey: context.tag,
+    }
     await copyContext(context, source.context)
     const spelledOut = spellOutPlatforms({ ...context, ...source })
     const { text, stages } = await adaptDockerfile({ ...context, ...source, text: spelledOut })

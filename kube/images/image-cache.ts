@@ -1,7 +1,7 @@
-import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync } from 'node:fs'
-import { copyFile, mkdir, readdir, readFile, rename, rm, stat, utimes, writeFile } from 'node:fs/promises'
+import { copyFile, mkdir, readdir, readFile, rm, stat, utimes, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { fillFileAtomically, writeFileAtomically } from '../../engine/state/atomic.ts'
 import { blobFile, type Descriptor, type Image, imageOf } from '../registry/oci-layout.ts'
 import type { ImageContext } from './context.ts'
 
@@ -53,13 +53,13 @@ export class ImageCache {
     for (const blob of blobs) {
       const path = blobFile(this.#folder, blob.digest)
       if (await this.#touchBlob(path, blob.bytes)) continue
-      await this.#writeAtomically(path, file =>
+      await fillFileAtomically(path, file =>
         'file' in blob ? copyFile(blob.file, file) : writeFile(file, blob.content),
       )
     }
-    await this.#writeAtomically(blobFile(this.#folder, digest), file => writeFile(file, content))
+    writeFileAtomically(blobFile(this.#folder, digest), content)
     const descriptor: Descriptor = { mediaType, digest, size: content.length }
-    await this.#writeAtomically(this.#entry(image), file => writeFile(file, JSON.stringify(descriptor)))
+    writeFileAtomically(this.#entry(image), JSON.stringify(descriptor))
     await this.#removeUnused()
   }
 
@@ -74,17 +74,6 @@ export class ImageCache {
       return (await stat(file)).size === bytes
     } catch {
       return false
-    }
-  }
-
-  /** Readers never see a partly written file. */
-  async #writeAtomically(file: string, write: (file: string) => Promise<void>): Promise<void> {
-    const temporary = `${file}.${randomBytes(4).toString('hex')}`
-    try {
-      await write(temporary)
-      await rename(temporary, file)
-    } finally {
-      await rm(temporary, { force: true })
     }
   }
 

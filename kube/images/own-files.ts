@@ -1,8 +1,7 @@
-// What andamio and its installation leave in a project's folder. None of it is a source of an image.
-import { readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import * as z from 'zod'
 import { cacheFolder, configsFolder, labsFolder } from '../../engine/state/folders.ts'
+import { peekText } from '../../engine/state/text-file.ts'
 
 /** The package, a mirror archive, or the output of `diagnose`. */
 const archiveName = /^andamio-(\d.*\.tgz|mirror.*\.tar|.*-diagnose\.tar\.gz)$/
@@ -18,7 +17,7 @@ const installationPackage = z.union([
 /** Undefined for a missing or invalid file. */
 function readPackage(folder: string): { readonly name?: unknown } | undefined {
   try {
-    return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) ?? undefined
+    return JSON.parse(peekText(join(folder, 'package.json'))) ?? undefined
   } catch {
     return undefined
   }

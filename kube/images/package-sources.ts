@@ -7,6 +7,7 @@ import {
   machineArchives,
   sourcesFor,
 } from '../../engine/provider/apt-sources.ts'
+import { decodeText } from '../../engine/state/text-file.ts'
 import { tryTool } from './tool.ts'
 
 /**
@@ -175,7 +176,7 @@ async function goSettings(): Promise<string> {
 
 /** Contents of the files that exist. */
 async function readExisting(paths: readonly string[]): Promise<readonly string[]> {
-  const texts = await Promise.all(paths.map(path => readFile(path, 'utf8').catch(() => undefined)))
+  const texts = await Promise.all(paths.map(path => readFile(path).then(decodeText, () => undefined)))
   return texts.filter(text => text !== undefined)
 }
 

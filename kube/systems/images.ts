@@ -1,5 +1,6 @@
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { peekText } from '../../engine/state/text-file.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
 import type { BuiltName } from '../../kube/images/built-names.ts'
 import {
@@ -177,7 +178,7 @@ function listUntemplatedImages({ system, use: { images = [], manifests = [] } }:
     .filter(isFolder)
     .flatMap(folder => readdirSync(folder, { recursive: true, withFileTypes: true }))
     .filter(entry => /\.(ya?ml|json)$/.test(entry.name) && !entry.isDirectory())
-    .some(entry => readFileSync(join(entry.parentPath, entry.name), 'utf8').includes('it.image'))
+    .some(entry => peekText(join(entry.parentPath, entry.name)).includes('it.image'))
   return usesTemplates ? [] : images
 }
 

@@ -1,14 +1,14 @@
 // Tells the project that built a lab, also in a clone or a moved folder, from another one with the same lab name.
-import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs'
+import { existsSync, realpathSync, statSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import * as z from 'zod'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import { displayPath } from '../../engine/inventory/text-file.ts'
 import { runProgram } from '../../engine/process/run.ts'
 import { labelLab } from '../../engine/report/text.ts'
 import { quote } from '../../engine/shell/quote.ts'
-import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { readJsonIfIntact, readStored, writeFileAtomically } from '../../engine/state/atomic.ts'
 import { stateFolder } from '../../engine/state/folders.ts'
+import { displayPath, peekText } from '../../engine/state/text-file.ts'
 import { builtinFolder } from './builtin-inventories.ts'
 import { readLabRecord, type StoredLab, writeLabRecord } from './record.ts'
 
@@ -24,17 +24,8 @@ const contentsOf = ({ apps = {}, roles = [], hosts }: LabHosts): Contents => ({
 
 const contentsFile = (key: string): string => join(stateFolder(key), 'project.json')
 
-const readText = (file: string): string | undefined => (existsSync(file) ? readFileSync(file, 'utf8') : undefined)
-
 /** Undefined if the file is damaged, or if an earlier release built the lab. */
-function readContents(key: string): Contents | undefined {
-  try {
-    return contentsShape.safeParse(JSON.parse(readText(contentsFile(key)) ?? 'null')).data
-  } catch (error) {
-    if (error instanceof SyntaxError) return undefined
-    throw error
-  }
-}
+const readContents = (key: string): Contents | undefined => readJsonIfIntact(contentsFile(key), contentsShape)
 
 /** Resolves symlinks only for a regular file: the real path of a pipe differs in each run. */
 export const pathOf = ({ file }: LabHosts): string =>
@@ -49,7 +40,7 @@ export function recordInventory({ key }: StoredLab, lab: LabHosts): void {
 export function recordProject(stored: StoredLab, lab: LabHosts): void {
   recordInventory(stored, lab)
   const text = `${JSON.stringify(contentsOf(lab), undefined, 2)}\n`
-  if (text !== readText(contentsFile(stored.key))) writeFileAtomically(contentsFile(stored.key), text)
+  if (text !== readStored(contentsFile(stored.key))) writeFileAtomically(contentsFile(stored.key), text)
 }
 
 export interface OtherProject {
@@ -107,7 +98,7 @@ async function isSameProject(
   }
   const [one, other] = await Promise.all([first, path].map(locateInGit))
   if (one && other && !overlap(one.roots, other.roots)) return false
-  return (one !== undefined && one.path === other?.path) || readText(first) === readText(path)
+  return (one !== undefined && one.path === other?.path) || peekText(first) === peekText(path)
 }
 
 /** All clones have the same root commits. Undefined without Git, outside a repository, and in a shallow clone. */

@@ -1,8 +1,8 @@
 // Reads and writes the record that identifies the lab of a state folder.
-import { existsSync, readFileSync, statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'
-import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { readJsonIfIntact, writeFileAtomically } from '../../engine/state/atomic.ts'
 import { labsFolder, stateFolder } from '../../engine/state/folders.ts'
 import { foldersIn, identityFileName, labLayout } from '../../engine/state/layout.ts'
 
@@ -23,14 +23,8 @@ export interface StoredLab extends LabRecord {
 }
 
 /** Undefined if the record is missing or damaged. */
-export function readLabRecord(folder: string): LabRecord | undefined {
-  try {
-    return recordShape.safeParse(JSON.parse(readFileSync(join(folder, identityFileName), 'utf8'))).data
-  } catch (error) {
-    if (error instanceof SyntaxError || (error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
-  }
-}
+export const readLabRecord = (folder: string): LabRecord | undefined =>
+  readJsonIfIntact(join(folder, identityFileName), recordShape)
 
 export function writeLabRecord(folder: string, record: LabRecord): void {
   const format = (fields?: LabRecord) => `${JSON.stringify(recordShape.safeParse(fields).data, undefined, 2)}\n`

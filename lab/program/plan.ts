@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import * as z from 'zod'
@@ -11,7 +11,9 @@ import { type Plan, PlanCollector, type PlannedChange, planFormat } from '../../
 import { counted, truncateList } from '../../engine/report/text.ts'
 import { isCondition, type Ref } from '../../engine/resource/resource.ts'
 import { keyOfDigest } from '../../engine/shell/secret.ts'
+import { createFile, fileDamaged } from '../../engine/state/atomic.ts'
 import { labsFolder } from '../../engine/state/folders.ts'
+import { decodeText } from '../../engine/state/text-file.ts'
 
 const name = { host: z.string(), role: z.string(), kind: z.string(), id: z.string() }
 const asked = z.strictObject({
@@ -54,6 +56,8 @@ export function optionsToSave(options: Options): Json {
   }
 }
 
+const keyBytes = 32
+
 /**
  * Reads or creates the key with which plans hash secret content (`$XDG_STATE_HOME/andamio-plans/key`). The runs that
  * write and apply a plan share it; someone who only has the plan does not.
@@ -62,11 +66,14 @@ export function planKey(): Uint8Array {
   const file = `${labsFolder()}-plans/key`
   mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
   try {
-    writeFileSync(file, randomBytes(32), { mode: 0o600, flag: 'wx' })
+    createFile(file, randomBytes(keyBytes), 0o600)
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
   }
-  return readFileSync(file)
+  const key = readFileSync(file)
+  // Hashes with a known key would let a reader of the plan guess the secrets.
+  if (key.length < keyBytes || key.every(byte => byte === 0)) throw fileDamaged(file)
+  return key
 }
 
 /** Throws `plan-unreadable` (exit 64) for a file that is not a plan of this playbook. */
@@ -80,7 +87,7 @@ export async function readPlan(file: string, playbook: string): Promise<PlanFile
       // The file may be anything, even the inventory: do not suggest overwriting it.
       next: `Make one: ${replanCommand(playbook, 'plan.json', asked)}`,
     })
-  const text = await readFile(file, 'utf8').catch(error => {
+  const text = await readFile(file).then(decodeText, error => {
     throw unusable((error as Error).message)
   })
   let value: unknown

@@ -1,7 +1,7 @@
-import { mkdir, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
-import { readJson } from '../../engine/state/atomic.ts'
+import { fillFileAtomically, readJson } from '../../engine/state/atomic.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
 import type { BuildOptions } from '../build-step.ts'
 import { kernelChoiceFile } from '../kernel-source.ts'
@@ -52,12 +52,8 @@ export function writeArchive(
       manifest.checksums[member] = await hashOfFile(packed, 'sha256', 'hex')
     })
     await writeFile(join(staging, manifestName), `${JSON.stringify(manifest, undefined, 2)}\n`)
-    const partial = `${file}.partial`
-    try {
-      await runTar(['-cf', partial, '-C', staging, manifestName, ...members.map(fileOf)], signal)
-      await rename(partial, file)
-    } finally {
-      await rm(partial, { force: true })
-    }
+    await fillFileAtomically(file, partial =>
+      runTar(['-cf', partial, '-C', staging, manifestName, ...members.map(fileOf)], signal),
+    )
   })
 }

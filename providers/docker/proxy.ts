@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import * as z from 'zod'
 import type { TarEntry } from '../../engine/archive/tar.ts'
 import { maskPassword } from '../../engine/connection/proxy.ts'
+import { decodeText } from '../../engine/state/text-file.ts'
 
 /** The lab's own traffic: hosts, pods, Services and the registry. */
 const unproxied = 'localhost,127.0.0.1,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,.svc,.cluster.local,.internal'
@@ -32,8 +33,8 @@ export async function findProxyVariables(daemonHost: () => Promise<string>): Pro
   if (Object.keys(usableProxies(process.env)).length > 0) return process.env
   const file = join(process.env.DOCKER_CONFIG || join(homedir(), '.docker'), 'config.json')
   // Docker warns of a file that it cannot read, and goes on without it.
-  const config = await readFile(file, 'utf8')
-    .then(text => configSchema.parse(JSON.parse(text)))
+  const config = await readFile(file)
+    .then(bytes => configSchema.parse(JSON.parse(decodeText(bytes))))
     .catch(() => undefined)
   if (!config) return {}
   const { httpProxy, httpsProxy, noProxy } = config.proxies[await daemonHost()] ?? config.proxies.default ?? {}

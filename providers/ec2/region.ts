@@ -1,16 +1,8 @@
-// Where the user has written a region: for the AWS CLI, and in the inventory. Only advice uses this.
-import { readFileSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { peekText } from '../../engine/state/text-file.ts'
 
-/** Empty unless it is a readable, regular file: an inventory may be a pipe, which cannot be read twice. */
-function readLines(file: string): readonly string[] {
-  try {
-    return statSync(file).isFile() ? readFileSync(file, 'utf8').split(/\r?\n/) : []
-  } catch {
-    return []
-  }
-}
+const readLines = (file: string): readonly string[] => peekText(file).split('\n')
 
 /** The region that the AWS CLI would use. Without one, the SDK's own lookup would ask the metadata service. */
 export function findOwnRegion(): { readonly region: string; readonly source: string } | undefined {

@@ -4,6 +4,7 @@ import { type TarEntry, tar } from '../../engine/archive/tar.ts'
 import { usageError } from '../../engine/errors.ts'
 import { type DebianRelease, machineArchives, seedDate, sourcesFor } from '../../engine/provider/apt-sources.ts'
 import { addressIn, operatorAddressIndex } from '../../engine/state/subnet.ts'
+import { toText } from '../../engine/state/text-file.ts'
 import { hostResolver } from './resolver.ts'
 
 interface SeedSpec {
@@ -101,7 +102,7 @@ const emptyUserData = '#cloud-config\n{}\n'
 export async function readUserData(host: string, path: string | undefined, inventory: string): Promise<string> {
   if (path === undefined) return emptyUserData
   const file = resolve(inventory, '..', path)
-  return readFile(file, 'utf8').catch((error: NodeJS.ErrnoException) => {
+  const bytes = await readFile(file).catch((error: NodeJS.ErrnoException) => {
     throw usageError({
       code: 'user-data-unreadable',
       message: `Cannot read the user data of ${host}`,
@@ -110,4 +111,5 @@ export async function readUserData(host: string, path: string | undefined, inven
       next: 'Give `userData` the path of a file, relative to the inventory.',
     })
   })
+  return toText(bytes, file, { hasComments: true })
 }

@@ -1,5 +1,5 @@
 import { lookup } from 'node:dns/promises'
-import { accessSync, constants, readFileSync, statSync } from 'node:fs'
+import { accessSync, constants, statSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -13,6 +13,7 @@ import type { InventoryHost, LabHosts } from '../../engine/inventory/lab.ts'
 import type { ReportInventoryProblem } from '../../engine/inventory/parse.ts'
 import type { HostFieldsOf, SettingsOf } from '../../engine/inventory/provider-fields.ts'
 import type { Found, Provider, ProviderContext, ProviderPlan } from '../../engine/provider/provider.ts'
+import { peekText } from '../../engine/state/text-file.ts'
 
 const lookupSeconds = 5
 
@@ -103,7 +104,7 @@ function findKeyProblem(path: string): Problem | undefined {
     const stat = statSync(path)
     if (!stat.isFile()) return { message: 'is not a file', next: keyHint }
     accessSync(path, constants.R_OK)
-    if (/^(ssh|ecdsa|sk)-\S+ /.test(readFileSync(path, 'utf8').slice(0, 100)))
+    if (/^(ssh|ecdsa|sk)-\S+ /.test(peekText(path)))
       return { message: 'is a public key', next: 'give the private key, usually the same path without .pub' }
     // ssh, which `playbooks/ssh.mjs` runs, refuses these too.
     if (stat.uid === process.getuid?.() && (stat.mode & 0o077) !== 0)

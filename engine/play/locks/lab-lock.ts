@@ -1,10 +1,11 @@
 import { createHash, randomUUID } from 'node:crypto'
-import { link, mkdir, readFile, rm, rmdir, stat, writeFile } from 'node:fs/promises'
+import { link, mkdir, rm, rmdir, stat, writeFile } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { dirname, join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { AndamioError, exitCode } from '../../errors.ts'
 import { isAlive, ownIdentity, type ProcessIdentity, userName } from '../../process/identity.ts'
+import { readJson } from '../../state/atomic.ts'
 import { labsFolder } from '../../state/folders.ts'
 import { removeUnusedIdentityFile } from '../../state/layout.ts'
 
@@ -121,11 +122,10 @@ type LockContent = Holder | 'damaged'
 /** Returns undefined if there is no such file. */
 async function readLock(path: string): Promise<LockContent | undefined> {
   try {
-    const holder = JSON.parse(await readFile(path, 'utf8')) as Holder | null
-    return holder?.process?.pid ? holder : 'damaged'
+    const holder = readJson<Holder | null>(path)
+    return holder === undefined || holder?.process?.pid ? holder : 'damaged'
   } catch (error) {
-    if (error instanceof SyntaxError) return 'damaged'
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    if (error instanceof AndamioError) return 'damaged'
     throw error
   }
 }

@@ -6,6 +6,7 @@ import { isMap, isScalar, LineCounter, type Node, parseDocument, type Scalar } f
 import { AndamioError, usageError } from '../../errors.ts'
 import { Secret } from '../../shell/secret.ts'
 import { configsFolder } from '../../state/folders.ts'
+import { decodeTextFile } from '../../state/text-file.ts'
 import { didYouMean } from '../../suggest.ts'
 import { callerLocation } from '../ending/playbook-error.ts'
 import { secretFile } from './operator-secrets.ts'
@@ -62,7 +63,8 @@ export async function decryptFile(file: string): Promise<string> {
 export async function readEncrypted(file: string): Promise<Uint8Array> {
   const content = readFileSync(file)
   const { armor } = await import('age-encryption')
-  return content.includes('-----BEGIN AGE ENCRYPTED FILE-----') ? armor.decode(content.toString()) : content
+  const text = decodeTextFile(content)
+  return text.includes('-----BEGIN AGE ENCRYPTED FILE-----') ? armor.decode(text) : content
 }
 
 export async function decrypt(content: Uint8Array, identities: readonly string[]): Promise<string> {

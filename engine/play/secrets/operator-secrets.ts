@@ -1,25 +1,27 @@
-import { readFileSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { isAbsolute } from 'node:path'
 import { AndamioError, exitCode, usageError } from '../../errors.ts'
 import { Secret } from '../../shell/secret.ts'
 import { expandHome } from '../../state/home.ts'
+import { readText } from '../../state/text-file.ts'
 import { promptFor } from '../consent/prompt.ts'
 import { RunStopped } from '../ending/stop.ts'
 
 /**
  * Reads a secret from a file on this machine, without the line break at its end:
  * `secretFile('~/.config/site/password')`. Throws `secret-unreadable` if the file is missing, empty, or readable for
- * others.
+ * others, and `file-encoding` if it is not text.
  */
 export function secretFile(path: string): Secret {
   const file = expandHome(path)
   try {
     if (!isAbsolute(file)) throw new Error('its path is relative: give an absolute path, or one that starts with ~/')
     if ((statSync(file).mode & 0o077) !== 0) throw new Error('others may read it: chmod 600 it')
-    const text = readFileSync(file, 'utf8').replace(/\r?\n$/, '')
+    const text = readText(file).replace(/\n$/, '')
     if (text === '') throw new Error('it is empty')
     return new Secret(text)
   } catch (error) {
+    if (error instanceof AndamioError) throw error
     throw usageError({
       code: 'secret-unreadable',
       message: `Cannot read a secret from ${path}`,

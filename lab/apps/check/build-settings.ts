@@ -1,7 +1,8 @@
 /** Advice on an app's builds: arguments without a value, ports that differ, and outdated copies of a Dockerfile. */
 
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import { cleanText, peekText } from '../../../engine/state/text-file.ts'
 import { areBuildsUntrusted } from '../../../kube/images/store.ts'
 import { showPath } from '../../../kube/manifest/read/parsed.ts'
 import { keyFor } from '../../../kube/systems/images.ts'
@@ -32,7 +33,7 @@ export function checkBuildSettings({ builds, documents }: App): readonly Warning
 export function findOutdatedCopy(dockerfile: string, text: string): readonly Warning[] {
   const [, copy, path] = new RegExp(`^([^]*)\\n${copyMark}(.+)`).exec(text) ?? []
   const original = path && resolve(dirname(dockerfile), path)
-  if (!original || !existsSync(original) || readFileSync(original, 'utf8').trimEnd() === copy?.trimEnd()) return []
+  if (!original || !existsSync(original) || peekText(original).trimEnd() === cleanText(copy ?? '').trimEnd()) return []
   return [{ kind: 'outdated-copy', dockerfile: showPath(dockerfile), original: showPath(original) }]
 }
 

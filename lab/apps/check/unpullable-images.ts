@@ -1,6 +1,6 @@
 /** Finds app images that cannot be pulled. A finding is an error only if it also holds on the machine that pulls. */
 import { setMaxListeners } from 'node:events'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
@@ -11,6 +11,7 @@ import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
+import { peekText } from '../../../engine/state/text-file.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { BuildCache } from '../../../kube/images/build-cache.ts'
@@ -258,7 +259,7 @@ function hasBuildahMirror(): boolean {
     try {
       return readdirSync(folder, { recursive: true, encoding: 'utf8' })
         .filter(file => /^registries\.conf(\.d\/.+\.conf)?$/.test(file))
-        .some(file => /^\s*location\s*=/m.test(readFileSync(join(folder, file), 'utf8')))
+        .some(file => /^\s*location\s*=/m.test(peekText(join(folder, file))))
     } catch {
       return false
     }

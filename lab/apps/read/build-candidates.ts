@@ -2,6 +2,7 @@
 import { basename, dirname, join, relative } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { ImageEntry } from '../../../engine/inventory/app-entry.ts'
+import { decodeText } from '../../../engine/state/text-file.ts'
 import { isFolder } from '../../../kube/images/context.ts'
 import { readBuildFile } from '../../../kube/images/context-files.ts'
 import { readAssignments, readDockerfile, readFrom } from '../../../kube/images/dockerfile.ts'
@@ -169,7 +170,7 @@ interface Outline {
 /** Empty for a Dockerfile that cannot be read. */
 function readOutline(path: string): Outline {
   try {
-    const instructions = readDockerfile(readBuildFile(path).toString(), path)
+    const instructions = readDockerfile(decodeText(readBuildFile(path)), path)
     const all = (keyword: string) => instructions.filter(({ name }) => name === keyword)
     const args = new Map(all('ARG').flatMap(readAssignments).toReversed())
     const copied = all('COPY').flatMap(({ text }) => /^(?:\.\/)?\$\{?(\w+)\}?[/\s]/.exec(text)?.[1] ?? [])

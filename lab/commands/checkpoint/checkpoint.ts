@@ -14,6 +14,7 @@ import { task } from '../../../engine/resource/task.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { checkpointsFolder, foldersIn, labLayout } from '../../../engine/state/layout.ts'
+import { decodeTextFile } from '../../../engine/state/text-file.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
 import { pinnedVersion } from '../../../kube/source.ts'
 import { findPartsDamage, readLabParts, writeLabParts } from '../../../mirror/lab-parts.ts'
@@ -101,7 +102,7 @@ async function save(run: Run, store: CheckpointStore, name: string): Promise<voi
   refuseLinkedStore(run)
   const hosts = await describeHosts(run)
   const running = hosts.filter(({ wasRunning }) => wasRunning)
-  const inventory = readFileSync(lab.file, 'utf8')
+  const inventory = decodeTextFile(readFileSync(lab.file))
   const bytes = measureState(stateFolder)
   await requireRoom(run, bytes, hosts)
   await requireStartable(run, running)
@@ -276,7 +277,7 @@ const listLosses = ({ stateFolder }: Run, { hosts }: Manifest): readonly HostLos
 
 /** Without comments, layout and `protect`, which a revert does not concern. */
 const readInventory = (file: string): unknown =>
-  existsSync(file) && { ...parseDocument(readFileSync(file, 'utf8')).toJS(), protect: undefined }
+  existsSync(file) && { ...parseDocument(decodeTextFile(readFileSync(file))).toJS(), protect: undefined }
 
 /** An inventory that was edited before the save, and applied after it, is unchanged but differs from the lab too. */
 function describeInventoryChange(run: Run, store: CheckpointStore, name: string): string | undefined {

@@ -1,5 +1,7 @@
+import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { decodeTextFile } from './text-file.ts'
+import { writeFolder } from '../testing/scratch.ts'
+import { decodeTextFile, peekText, toText } from './text-file.ts'
 
 const text = 'lab: own # für Ann\nprovider: static\n'
 const utf16 = (content: string) => Buffer.from(content, 'utf16le')
@@ -15,7 +17,7 @@ describe('a text file', () => {
     ['line ends of old Macs', Buffer.from(text.replaceAll('\n', '\r'))],
     ['Ctrl-Z at the end', Buffer.from(`${text}\x1A`)],
   ])('is decoded: %s', (_, bytes) => {
-    expect(decodeTextFile(bytes)).toBe(text)
+    expect([decodeTextFile(bytes), toText(bytes, 'a.conf')]).toEqual([text, text])
   })
 
   it.each([
@@ -39,6 +41,31 @@ describe('a text file', () => {
 
   it('marks the bytes of another encoding', () => {
     expect(decodeTextFile(Buffer.from('a: für\n', 'latin1'))).toBe('a: f\uFFFDr\n')
+  })
+
+  it.each([
+    ['Latin-1', Buffer.from('a\r\nfür\n', 'latin1'), 'a.conf:2', 'not UTF-8'],
+    ['UTF-16 without a mark', utf16(text), 'a.conf', 'without a byte order mark'],
+    ['UTF-16 after UTF-8', Buffer.concat([Buffer.from(text), utf16(text)]), 'a.conf', 'mixes'],
+    ['UTF-8 after UTF-16', Buffer.concat([utf16(`\uFEFF${text}`), Buffer.from('abc\n')]), 'a.conf', 'mixes'],
+    ['only zeros', Buffer.alloc(9), 'a.conf', 'damaged'],
+  ])('is refused with its place and the cause: %s', (_, bytes, place, cause) => {
+    const failure = { code: 'file-encoding', place, message: expect.stringContaining(cause) }
+    expect(() => toText(bytes, 'a.conf')).toThrow(
+      expect.objectContaining({ failure: expect.objectContaining(failure) }),
+    )
+  })
+
+  it('may have Latin-1 in comments, and U+FFFD in UTF-8', () => {
+    const read = (line: string) => toText(Buffer.from(line, 'latin1'), 'a.conf', { hasComments: true })
+    expect(read('# für\na b # für\n')).toBe('# f\uFFFDr\na b # f\uFFFDr\n')
+    expect(() => read('a#für\n')).toThrow('not UTF-8')
+    expect(toText(Buffer.from('\uFFFD'), 'a.conf')).toBe('\uFFFD')
+  })
+
+  it('gives an empty hint if it is missing, a folder or a device', () => {
+    const folder = writeFolder({ a: '\uFEFFone\r\n' })
+    expect([join(folder, 'a'), join(folder, 'b'), folder, '/dev/zero'].map(peekText)).toEqual(['one\n', '', '', ''])
   })
 
   it('may be empty', () => {
