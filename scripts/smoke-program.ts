@@ -2,8 +2,7 @@
 import { rmSync, writeFileSync } from 'node:fs'
 import { AndamioError, exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
 import { commandFor } from '../engine/inventory/command-for.ts'
-import { RunStopped } from '../engine/play/ending/stop.ts'
-import { promptYesNo } from '../engine/play/steps/confirm.ts'
+import { type ConsentFlags, requireConsent } from '../engine/play/consent/consent.ts'
 import { leaveTerminalLab } from '../kube/terminal.ts'
 import { formatReport } from '../lab/commands/smoke/report.ts'
 import { PlaybookRunner } from '../lab/commands/smoke/runner.ts'
@@ -33,7 +32,7 @@ export function smokeProgram(args: readonly string[]): Promise<number> {
   return runScript(program, about, args, () => smoke(program.opts<Flags>()))
 }
 
-async function smoke({ inventory, out, yes }: Flags): Promise<number> {
+async function smoke({ inventory, out, ...flags }: Flags): Promise<number> {
   leaveTerminalLab()
   const scratch = await writeScratchInventory(inventory)
   const report = out ?? `${scratch.lab}.md`
@@ -42,8 +41,7 @@ async function smoke({ inventory, out, yes }: Flags): Promise<number> {
   const mayHaveHosts = () => results.some(({ name, verdict }) => name === 'down' && verdict !== 'passed')
   try {
     createReport(report)
-    const confirm = async (price: string | undefined) => (yes ? undefined : askToStart(scratch, price))
-    results = await runStages(runner, confirm).catch(error => {
+    results = await runStages(runner, price => askToStart(scratch, price, flags)).catch(error => {
       rmSync(report)
       throw error
     })
@@ -76,11 +74,15 @@ function createReport(file: string): void {
   }
 }
 
-async function askToStart({ lab, provider }: ScratchInventory, price: string | undefined): Promise<void> {
-  const question = `${price ?? `The test creates hosts with the provider ${provider}, at no cost.`}\nCreate the lab ${lab}, test it and remove it? (yes/no) `
-  const failure = { code: 'not-confirmed', message: 'No host was created', next: 'Answer yes, or give --yes.' }
-  const isConfirmed = await promptYesNo(question, new AbortController().signal).catch(error => {
-    throw error instanceof RunStopped ? new AndamioError(failure, error.exit) : error
-  })
-  if (!isConfirmed) throw usageError(failure)
+function askToStart(scratch: ScratchInventory, price: string | undefined, options: ConsentFlags): Promise<void> {
+  const { lab, provider, hasPriceLimit } = scratch
+  return requireConsent(
+    { options },
+    {
+      about: price === undefined || hasPriceLimit ? 'harmless' : 'money',
+      text: price ?? `The test creates hosts with the provider ${provider}, at no cost.`,
+      prompt: `Create the lab ${lab}, test it and remove it?`,
+    },
+    { message: 'No host was created', next: 'Answer yes, or give --yes.' },
+  )
 }

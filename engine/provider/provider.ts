@@ -49,6 +49,15 @@ export interface ProviderPlan {
  * Where hosts come from. Expressed as resources of this machine or an account, so that `--check` shows what would be
  * created and destroyed by the same code that does it.
  */
+export interface NewCosts {
+  /** `make 2 instances in ..., for ...` */
+  readonly what: string
+  /** The inventory has a limit on the price, and the lab keeps it. */
+  readonly isWithinLimit: boolean
+  /** The setting that would accept this price: `set ... in the inventory`. None does if the price is unknown. */
+  readonly howToLimit: string | undefined
+}
+
 export interface Provider {
   readonly name: string
   /** Set if hosts existed before the lab and must stay: `down` refuses them without `--uninstall`. */
@@ -69,10 +78,8 @@ export interface Provider {
   allowOvercommit?(): void
   /** The one-time setup that this machine still needs, if any; `findBlockers` reports it too. Reads only. */
   findSetup?(): Promise<Setup | undefined>
-  /**
-   * What this run will create or start that costs money from then on: `make 2 instances in ..., for ...`. Reads only.
-   */
-  describeNewCosts?(): Promise<string | undefined>
+  /** What this run will create or start that costs money from then on. Reads only. */
+  describeNewCosts?(): Promise<NewCosts | undefined>
   /** Where the hosts are, if not on this machine: `account 123456789012 at AWS, eu-west-1`. Reads only. */
   place?(): Promise<string>
   /** Whether anything that was created from this state folder exists in the current account and region. Reads only. */

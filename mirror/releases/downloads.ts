@@ -1,7 +1,7 @@
 // Downloads the parts of the mirror that have a release. A part that fails here is compiled instead.
 import { withTimeout } from '../../engine/connection/failures.ts'
 import { AndamioError } from '../../engine/errors.ts'
-import { promptUser } from '../../engine/play/consent/prompt.ts'
+import { type ConsentFlags, confirm, decide } from '../../engine/play/consent/consent.ts'
 import { toFileSystemError } from '../../engine/play/ending/stop.ts'
 import type { Emit } from '../../engine/report/events.ts'
 import { counted, megabytes } from '../../engine/report/text.ts'
@@ -80,18 +80,22 @@ function warn(emit: Emit, problem: string, failures: readonly Unavailable[]): vo
   emit({ type: 'notice', level: 'warning', text: `${problem}. ${consequences.join(' ')}` })
 }
 
-/** For `BuildOptions`; undefined without a terminal. A first run is often left alone, so no answer counts as no. */
-export function createRetryOffer(signal: AbortSignal, seconds = 60): BuildOptions['offerRetry'] {
-  if (!process.stdin.isTTY || !process.stderr.isTTY) return undefined
-  return async problem => {
+/** For `BuildOptions`; undefined if nobody is asked. A first run is often left alone, so no answer counts as no. */
+export function createRetryOffer(
+  signal: AbortSignal,
+  options: ConsentFlags = {},
+  seconds = 60,
+): BuildOptions['offerRetry'] {
+  if (decide(options, 'offer') === 'no') return undefined
+  return problem => {
     const deadline = withTimeout(signal, seconds * 1000)
-    const question = `${problem}\nCompiling takes much longer, and starts in ${seconds} s. Try the download again? (YES/no) `
-    const answer = await promptUser(question, deadline).catch((error: unknown) => {
+    const prompt = `Compiling takes much longer, and starts in ${seconds} s. Try the download again?`
+    const question = { about: 'offer', text: problem, prompt, isYesByDefault: true } as const
+    return confirm({ options, signal: deadline }, question).catch((error: unknown) => {
       if (signal.aborted || !deadline.aborted) throw error
       process.stderr.write('no\n')
-      return 'no'
+      return false
     })
-    return !/^n/i.test(answer.trim())
   }
 }
 

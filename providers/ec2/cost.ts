@@ -102,9 +102,13 @@ const formatCost = (hourly: number, hours: number | undefined): string => {
   return `${hourly.toFixed(2)} USD an hour, ${total}`
 }
 
+/** False without a limit, and for a type of unknown price. */
+export const isWithinBudget = (cost: CostForecast, maxPerHour: number | undefined): boolean =>
+  maxPerHour !== undefined && cost.upperBound <= maxPerHour && cost.worstCase.unpriced.length === 0
+
 /** Throws `ec2-too-dear`, exit 64, if hosts may cost more than the inventory allows, or if their price is unknown. */
 export function requireWithinBudget(cost: CostForecast, maxPerHour: number | undefined, file: string): void {
-  if (maxPerHour === undefined || (cost.upperBound <= maxPerHour && cost.worstCase.unpriced.length === 0)) return
+  if (maxPerHour === undefined || isWithinBudget(cost, maxPerHour)) return
   const bound = `the upper bound for this region is ${cost.upperBound.toFixed(3)}`
   throw overBudget(
     `they cost ${describeCost(cost)}; ${bound}, and the inventory allows ${maxPerHour.toFixed(2)} USD an hour`,

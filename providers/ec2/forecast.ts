@@ -1,8 +1,16 @@
 import { AndamioError } from '../../engine/errors.ts'
 import type { SettingsOf } from '../../engine/inventory/provider-fields.ts'
+import type { NewCosts } from '../../engine/provider/provider.ts'
 import type { Failure, UnsentNotice } from '../../engine/report/events.ts'
 import { describeAccount } from './account.ts'
-import { type CostForecast, describeNewSpending, describePrice, forecastCost, requireWithinBudget } from './cost.ts'
+import {
+  type CostForecast,
+  describeNewSpending,
+  describePrice,
+  forecastCost,
+  isWithinBudget,
+  requireWithinBudget,
+} from './cost.ts'
 import { resolveImage } from './image.ts'
 import { lastSeenInstance } from './instance.ts'
 import { type Ec2Lab, filterOwned } from './lab.ts'
@@ -70,9 +78,18 @@ export class Forecast {
     })
   }
 
-  async describeNewCosts(): Promise<string | undefined> {
+  async describeNewCosts(): Promise<NewCosts | undefined> {
     if ((await this.#findMissingHosts()).length > 0) this.#requireAffordable()
-    return describeNewSpending(this.#lab, this.#spec.selected)
+    const what = await describeNewSpending(this.#lab, this.#spec.selected)
+    if (what === undefined) return undefined
+    const { cost } = this
+    const limit = (Math.ceil(cost.upperBound * 100) / 100).toFixed(2)
+    return {
+      what,
+      isWithinLimit: isWithinBudget(cost, this.#spec.settings.mostPerHour),
+      howToLimit:
+        cost.worstCase.unpriced.length > 0 ? undefined : `set \`mostPerHour: ${limit}\` under \`ec2\` in the inventory`,
+    }
   }
 
   /** The lab's hosts: one that exists has the type that it got, and a new one those that the account allows. */

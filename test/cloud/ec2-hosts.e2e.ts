@@ -83,7 +83,7 @@ function useInstances(hosts: object, { isOutside = false } = {}) {
 
   const declare = (settings: object): Promise<void> => {
     const [ec2, groups] = [
-      { region, user: 'debian', ...settings },
+      { region, user: 'debian', mostPerHour: 1, ...settings },
       { 'control-plane': {}, storage: {} },
     ]
     return writeFile(inventory, stringify({ lab: name, provider: 'ec2', ec2, hosts, groups }))
@@ -227,7 +227,7 @@ describe('bastion', () => {
 describe('sharing', () => {
   const one = { groups: ['web'], type: 't3.micro' }
   const { name, folder, layout } = useInstances({ one })
-  const ec2 = { region, user: 'debian', operators: ['203.0.113.7/32', '203.0.113.8/32'] }
+  const ec2 = { region, user: 'debian', mostPerHour: 1, operators: ['203.0.113.7/32', '203.0.113.8/32'] }
   const inventory = { lab: name, provider: 'ec2', ec2, hosts: { one }, groups: { web: {} } }
   let first: Student
   let second: Student

@@ -52,7 +52,9 @@ const laptop = await Laptop.create({
 const { run, step, transfer } = laptopSteps(laptop, { inventory: 'ec2-small', lab: 'ec2-small' })
 
 step('up builds the lab within the quota', async () => {
-  await run(0, 'up')
+  await run(64, 'up')
+  expect((await accountState(cloud.account)).tagged, 'created without consent').toEqual([])
+  await run(0, 'up', '--yes')
   expect((await accountState(cloud.account)).hosts, 'hosts').toEqual(['cp', 'nfs'])
 })
 
@@ -100,7 +102,15 @@ step("the student's file manager takes the sample's place, and serves a client a
   )
   const shipped = parse(await readFile(join(project, 'inventory/ec2-small.yaml'), 'utf8'))
   const apps = { practica: { manifests: ['broker', 'nfs', 'server'], images, replace } }
-  await writeFile(inventory, stringify({ ...shipped, vars: { 'file-manager': { variant: 'none' } }, apps }))
+  await writeFile(
+    inventory,
+    stringify({
+      ...shipped,
+      ec2: { ...shipped.ec2, mostPerHour: 1 },
+      vars: { 'file-manager': { variant: 'none' } },
+      apps,
+    }),
+  )
   firstAddress = await upOwn('--yes')
   expect(await runClient(firstAddress, 'upload')).toContain(`to ${firstAddress}:32001`)
 })

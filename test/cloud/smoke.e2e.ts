@@ -2,7 +2,7 @@
 import assert from 'node:assert'
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readdirSync, readFileSync, symlinkSync } from 'node:fs'
+import { readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { afterAll, beforeEach, expect, test } from 'vitest'
@@ -84,6 +84,13 @@ test('without consent, it names the price and creates nothing', async () => {
   const stderr = expect.stringMatching(/cause .*this lab costs about 0\.0\d USD.*cannot-ask/s)
   expect(await smoke([], () => false)).toEqual({ exit: 64, stderr, files: ['lab.yaml'] })
   await expectUntouched()
+})
+
+test("the inventory's limit on the price is a script's consent", async () => {
+  writeFileSync(join(folder, 'lab.yaml'), inventory.replace('ec2: {', 'ec2: { mostPerHour: 1,'))
+  let calls = 0
+  expect(await smoke([], () => calls++ === 0)).toMatchObject({ exit: 70 })
+  expect(proxy.calls).toContain('TerminateInstances')
 })
 
 test('after a failure in the middle, the instance is removed', async () => {

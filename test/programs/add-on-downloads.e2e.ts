@@ -57,7 +57,7 @@ ${script}`,
 ]
 const download = evaluate(`import { addOns, downloadAddOns } from './mirror/releases/add-ons.ts'
 import { createRetryOffer } from './mirror/releases/downloads.ts'
-await downloadAddOns(addOns, { ...options, offerRetry: createRetryOffer(options.signal, 1) })`)
+await downloadAddOns(addOns, { ...options, offerRetry: createRetryOffer(options.signal, {}, 1) })`)
 
 test.each(createBriefFaults())('everything is downloaded from a server that %s', async (_, fault) => {
   server.setFault(fault)

@@ -7,7 +7,8 @@ import type { Failure, HostLoss, NewestBackup } from '../../report/events.ts'
 import { joinHosts, labelLab } from '../../report/text.ts'
 import type { RunCore } from '../context.ts'
 import type { Ending } from '../ending/ending.ts'
-import { isYes, promptUser } from './prompt.ts'
+import { decide, labNamePrompt } from './consent.ts'
+import { hasTerminal, isYes, promptUser } from './prompt.ts'
 
 /** The lab's backups, which the engine cannot make itself. */
 export interface Backups {
@@ -109,7 +110,7 @@ export class LossGate {
     if (unpermitted.length === 0) return false
     // A question with a reason is about more than its losses, such as an upgrade.
     if (!question.reason && unpermitted.every(loss => this.#foreseen?.has(keyOf(loss)))) return true
-    if (process.stdin.isTTY) {
+    if (hasTerminal()) {
       const later = this.#foreseen ? [] : await this.#planLaterLosses(losses)
       await this.#ask([...losses, ...later], question)
       this.#foreseen ??= new Set(later.map(keyOf))
@@ -132,16 +133,17 @@ export class LossGate {
   }
 
   #isPermitted({ consent, host }: HostLoss): boolean {
-    const { yes, pruneData = false, takeOver = [] } = this.#run.options
+    const { options } = this.#run
+    const { pruneData = false, takeOver = [] } = options
     if (consent === 'prune-data') return pruneData
     if (consent === 'take-over') return takeOver.includes(host)
-    return consent === 'given' || yes || this.isConfirmed
+    return consent === 'given' || decide(options, 'loss') === 'yes' || this.isConfirmed
   }
 
   async #ask(losses: readonly HostLoss[], question: ConsentPrompt): Promise<void> {
     const { lab, signal } = this.#run
     const backups = this.#findBackups(question)
-    const prompt = question.byName ? `Type the lab's name, ${lab.name}, to go on: ` : 'Continue? (yes/no) '
+    const prompt = question.byName ? labNamePrompt(lab.name) : 'Continue? (yes/no) '
     const isAccepted = (answer: string): boolean => (question.byName ? answer === lab.name : isYes(answer))
     const askWith = async (notes: readonly string[]): Promise<string> => {
       const list = listLosses(losses, question, await this.newestBackup(losses, question))

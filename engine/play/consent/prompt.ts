@@ -42,9 +42,11 @@ export async function promptFor(question: string, { echo }: { echo: boolean }, s
   }
 }
 
+export const hasTerminal = (): boolean => Boolean(process.stdin.isTTY)
+
 /** Asks a question on the terminal. Throws `cannot-ask` without a terminal, and `RunStopped` on an interrupt. */
 export async function promptUser(question: string, signal: AbortSignal): Promise<string> {
-  if (!process.stdin.isTTY) {
+  if (!hasTerminal()) {
     throw usageError({
       code: 'cannot-ask',
       message: 'This needs an answer, but there is no terminal',

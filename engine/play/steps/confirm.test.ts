@@ -3,9 +3,11 @@ import { expect, it, vi } from 'vitest'
 import { AndamioError } from '../../errors.ts'
 import type { Provider } from '../../provider/provider.ts'
 import type { Step } from '../plays/step.ts'
+import type { Run } from '../run/run.ts'
 import { labOf, strictProvider } from '../testing/lab.ts'
 import { createRun } from '../testing/runs.ts'
-import { askToSpend, confirmName } from './confirm.ts'
+import { askToSpend, confirmName, confirmSpending, offerSetup } from './confirm.ts'
+import { hosts } from './hosts.ts'
 
 interface Asked {
   readonly typed?: string
@@ -39,28 +41,45 @@ async function runStep(step: Step, { typed, terminal = true, check = false, yes 
   return { prompt, ended }
 }
 
-const costs = {
-  preflight: async () => undefined,
-  describeNewCosts: async () => 'make 1 instance (b) in account 1, for about 0.10 USD an hour',
+const newCosts = {
+  what: 'make 1 instance (b) in account 1, for about 0.10 USD an hour',
+  isWithinLimit: false,
+  howToLimit: 'set a limit',
 }
+const costs = { preflight: async () => undefined, describeNewCosts: async () => newCosts }
+const limitedCosts = { ...costs, describeNewCosts: async () => ({ ...newCosts, isWithinLimit: true }) }
 
-it('asks before money is spent, and accepts a no', async () => {
-  const question = `This will ${await costs.describeNewCosts()}. Continue? (yes/no) `
-  const [yes, no] = [
-    await runStep(askToSpend(), { typed: 'yes', provider: costs }),
-    await runStep(askToSpend(), { typed: '', provider: costs }),
-  ]
+it.each([costs, limitedCosts])('asks before money is spent, and accepts a no', async provider => {
+  const question = `This will ${newCosts.what}.\nContinue? (yes/no) `
+  const yes = await runStep(askToSpend(), { typed: 'yes', provider })
+  const no = await runStep(askToSpend(), { typed: '', provider })
   expect([yes.prompt.includes(question), yes.ended, no.ended]).toEqual([true, 'goes on', 'not-confirmed'])
 })
 
 it.each([
   ['--yes', { yes: true, provider: costs }],
   ['--check', { check: true, provider: costs }],
-  ['no terminal', { terminal: false, provider: costs }],
+  ['a limit on the price, in a script', { terminal: false, provider: limitedCosts }],
   ['no costs', { provider: { describeNewCosts: async () => undefined } }],
   ['a provider without costs', {}],
 ] satisfies [string, Asked][])('does not ask with %s', async (_, more) => {
   expect(await runStep(askToSpend(), more)).toEqual({ prompt: '', ended: 'goes on' })
+})
+
+it.each([askToSpend(), hosts()])('a script spends nothing without consent: $title', async step => {
+  expect(await runStep(step, { terminal: false, provider: costs })).toEqual({ prompt: '', ended: 'cannot-ask' })
+})
+
+it('asks about money once in a run', async () => {
+  const twice = { ...askToSpend(), perform: (run: Run) => confirmSpending(run).then(() => confirmSpending(run)) }
+  const { prompt, ended } = await runStep(twice, { typed: 'yes', provider: costs })
+  expect([prompt.match(/This will/g)?.length, ended]).toEqual([1, 'goes on'])
+})
+
+it.each([{ yes: true }, { check: true }, { terminal: false }])('offers no sudo with %o', async asked => {
+  const findSetup = vi.fn()
+  expect(await runStep(offerSetup(), { ...asked, provider: { findSetup } })).toEqual({ prompt: '', ended: 'goes on' })
+  expect(findSetup).not.toHaveBeenCalled()
 })
 
 it('does not ask if the hosts cannot be created', async () => {

@@ -2,9 +2,11 @@ import { spawnSync } from 'node:child_process'
 import { type AndamioError, usageError } from '../../errors.ts'
 import { labelLab } from '../../report/text.ts'
 import { sh } from '../../shell/sh.ts'
+import { confirm, decide, requireConsent } from '../consent/consent.ts'
 import { isYes, promptUser } from '../consent/prompt.ts'
 import { hasHosts } from '../context.ts'
 import { defineStep, type Step } from '../plays/step.ts'
+import { defineFact } from '../roles/fact.ts'
 import type { Run } from '../run/run.ts'
 import { listStateFiles } from './forget-lab.ts'
 
@@ -17,8 +19,7 @@ export function confirmName(consequence: string): Step {
     title: 'Ask before anything is removed',
     async perform(run: Run): Promise<void> {
       if (!(await hasLabToRemove(run))) return
-      if (!run.options.check)
-        await promptForLabName(run, [consequence, ...(await describeHosts(run))].join('\n'), 'nothing was removed')
+      await promptForLabName(run, [consequence, ...(await describeHosts(run))].join('\n'), 'nothing was removed')
       run.gate.isConfirmed = true
     },
   })
@@ -39,7 +40,7 @@ export async function hasLabToRemove(run: Run): Promise<boolean> {
 
 /** Lists the hosts that will be removed and their location, in one line; empty if there are none. */
 async function describeHosts(run: Run): Promise<readonly string[]> {
-  if (run.options.yes) return []
+  if (decide(run.options, 'loss') === 'yes') return []
   const hosts = [...run.hosts.found].flatMap(([host, { is }]) =>
     is === 'absent' || (run.hosts.isPartial && !run.hosts.takesPart(host)) ? [] : [host],
   )
@@ -49,20 +50,14 @@ async function describeHosts(run: Run): Promise<readonly string[]> {
     : [`Hosts: ${hosts.join(', ') || 'no host'}${place === undefined ? '' : `, in ${place}`}.`]
 }
 
-/**
- * Asks for the lab's name, unless `--yes` is given. Throws `not-confirmed`, with `outcome` in the message, on any other
- * answer.
- */
-export async function promptForLabName(run: Run, consequence: string, outcome: string): Promise<void> {
-  if (run.options.yes) return
+/** Asks for the lab's name before a loss. Throws `not-confirmed`, with `outcome` in its message, on another answer. */
+export function promptForLabName(run: Run, consequence: string, outcome: string): Promise<void> {
   const { name } = run.lab
-  const answer = await promptUser(`${consequence}\nType the lab's name, ${name}, to go on: `, run.signal)
-  if (answer.trim() === name) return
-  throw usageError({
-    code: 'not-confirmed',
-    message: `The lab's name is ${name}; ${outcome}`,
-    next: 'Run again and type it, or give --yes.',
-  })
+  return requireConsent(
+    run,
+    { about: 'loss', text: consequence, labName: name },
+    { message: `The lab's name is ${name}; ${outcome}`, next: 'Run again and type it, or give --yes.' },
+  )
 }
 
 /** Asks a yes/no question and returns whether the answer is yes. Throws as `promptUser` does. */
@@ -76,41 +71,43 @@ const hostsStay = (provider: string): AndamioError =>
     next: 'To remove what up has installed on them and keep exported data, add --uninstall.',
   })
 
-/**
- * Asks before creating or starting hosts that cost money, after the preflight. Asks only on a terminal: the author
- * of a script has already decided. Throws `not-confirmed`.
- */
-export function askToSpend(): Step {
-  return defineStep({
-    title: 'Ask before money is spent',
-    async perform(run: Run): Promise<void> {
-      if (run.options.check || run.options.yes || !run.provider.describeNewCosts || !process.stdin.isTTY) return
-      const what = await run.provider.describeNewCosts()
-      if (what === undefined) return
-      await run.provider.preflight()
-      if (await promptYesNo(`This will ${what}. Continue? (yes/no) `, run.signal)) return
-      throw usageError({
-        code: 'not-confirmed',
-        message: 'No host was created or started',
-        next: 'Run up again and answer yes, or give --yes.',
-      })
+/** Asks about money early in a run, before steps that take long. Without this step, `hosts()` asks. */
+export const askToSpend = (): Step => defineStep({ title: 'Ask before money is spent', perform: confirmSpending })
+
+const maySpendFact = defineFact<true>('consent to spend')
+
+/** Asks once, after the preflight, before hosts that cost money are created or started. */
+export async function confirmSpending(run: Run): Promise<void> {
+  if (decide(run.options, 'money') === 'yes' || run.facts.get(maySpendFact)) return
+  const costs = await run.provider.describeNewCosts?.()
+  if (!costs) return
+  await run.provider.preflight()
+  const ways = [costs.howToLimit, 'give --yes, which also accepts losses of data'].filter(Boolean)
+  await requireConsent(
+    run,
+    {
+      about: costs.isWithinLimit ? 'harmless' : 'money',
+      text: `This will ${costs.what}.`,
+      adviceForScripts: `To accept the cost, ${ways.join(', or ')}.`,
     },
-  })
+    { message: 'No host was created or started', next: 'Run again and answer yes.' },
+  )
+  run.facts.set(maySpendFact, true)
 }
 
-/** Offers to run the provider's setup with sudo. Without a terminal, or if declined, the run prints the script. */
+/** Offers to run the provider's setup with sudo. If the offer is not accepted, the run prints the script. */
 export function offerSetup(): Step {
   return defineStep({
     title: 'Offer to set up this machine',
     async perform(run: Run): Promise<void> {
-      if (run.options.check || run.options.yes || !process.stdin.isTTY) return
+      if (decide(run.options, 'offer') === 'no') return
       const setup = await run.provider.findSetup?.()
       if (!setup) return
-      const question = `This machine needs a one-time setup as root: ${setup.causes.join('; ')}.
-  ${sh`sudo sh -ec ${setup.script}`}
-Run that now? (yes/no) `
+      const text = `This machine needs a one-time setup as root: ${setup.causes.join('; ')}.
+  ${sh`sudo sh -ec ${setup.script}`}`
+      if (!(await confirm(run, { about: 'offer', text, prompt: 'Run that now?' }))) return
       // Synchronous, so that no progress is drawn over sudo's prompt.
-      if (await promptYesNo(question, run.signal)) spawnSync('sudo', ['sh', '-ec', setup.script], { stdio: [0, 2, 2] })
+      spawnSync('sudo', ['sh', '-ec', setup.script], { stdio: [0, 2, 2] })
     },
   })
 }

@@ -12,6 +12,7 @@ import { stopIfFailed } from '../ending/stop.ts'
 import { playList } from '../plays/play-roles.ts'
 import { defineStep, type Step, withPlay } from '../plays/step.ts'
 import type { Run } from '../run/run.ts'
+import { confirmSpending } from './confirm.ts'
 
 /** The target name, in summaries, of resources that belong to no single host, such as the lab's network. */
 export const sharedTarget = 'lab'
@@ -29,6 +30,8 @@ export function hosts(): Step {
       // The plan is valid even if this machine cannot apply it, so only warn. A real run meets these before any other.
       for (const blocker of blockers) run.ending.reportBlocker(blocker, -1)
       refuseUnapplied(run, (await run.provider.unappliedDifferences?.()) ?? [])
+      // A disruptive check has its consent, and starts only the host that it has stopped.
+      if (!run.gate.isConfirmed) await confirmSpending(run)
       const { shared, hosts } = run.provider.create()
       const hostPlans = filterPlans(hosts, host => run.hosts.takesPart(host))
       await warnOfVanishedHosts(run, [...hostPlans.keys()])

@@ -1,9 +1,9 @@
 /** Reports lint errors and warnings at the points of a run where the user can act on them. */
 import { AndamioError, isError, usageError } from '../../../engine/errors.ts'
+import { requireConsent } from '../../../engine/play/consent/consent.ts'
 import { hasHosts } from '../../../engine/play/context.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
-import { promptYesNo } from '../../../engine/play/steps/confirm.ts'
 import type { Failure, UnsentNotice } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
@@ -124,12 +124,13 @@ function overcommitIfNeeded(run: Run, objects: readonly AnyObject[], certainShor
   return true
 }
 
-/** Asks only on a terminal, because scripts could always build such a lab. */
-async function confirmOvercommit({ options, signal }: Run, shortage: Failure): Promise<void> {
-  if (options.check || options.yes || !process.stdin.isTTY) return
-  if (!(await promptYesNo('Create the hosts with too little memory for their pods? (yes/no) ', signal)))
-    throw usageError(shortage)
-}
+/** New hosts lose nothing, and the verdict on the app says whether their memory was enough. */
+const confirmOvercommit = (run: Run, shortage: Failure): Promise<void> =>
+  requireConsent(
+    run,
+    { about: 'harmless', prompt: 'Create the hosts with too little memory for their pods?' },
+    shortage,
+  )
 
 const step = (title: string, perform: Step['perform']): Step => defineStep({ title, perform })
 

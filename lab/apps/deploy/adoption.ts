@@ -1,8 +1,8 @@
 /** Asks before `up` takes over the objects of an app that were applied with kubectl. */
-import { AndamioError, usageError } from '../../../engine/errors.ts'
+import { AndamioError } from '../../../engine/errors.ts'
+import { decide, requireConsent } from '../../../engine/play/consent/consent.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
-import { promptYesNo } from '../../../engine/play/steps/confirm.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { ApiUnreachable } from '../../../kube/api/errors.ts'
@@ -20,7 +20,7 @@ export const askToAdopt = (): Step =>
       if (foreign.length > 0 && !run.options.check) throw foreignObjectsError(foreign)
       const ids = found.filter(each => !foreign.includes(each)).map(({ declared }) => declared.id)
       if (ids.length === 0) return
-      await confirm(run, ids)
+      await confirmAdoption(run, ids)
       run.facts.set(adoptedFact, ids)
     },
   })
@@ -39,27 +39,26 @@ async function findObjects(run: Run): Promise<readonly Unlabelled[]> {
   }
 }
 
-async function confirm({ options, gate, emit, signal }: Run, ids: readonly string[]): Promise<void> {
+async function confirmAdoption(run: Run, ids: readonly string[]): Promise<void> {
   const list = ids.map(id => `  ${id}`).join('\n')
   const subject = `${counted(ids.length, 'object')} of your files that kubectl has created`
-  if (options.check || options.yes || gate.isConfirmed) {
-    const text = `${options.check ? 'Would adopt' : 'Adopting'} ${subject}:\n${list}`
-    return emit({ type: 'notice', level: 'info', text, data: { adopts: ids } })
+  if (run.gate.isConfirmed || decide(run.options, 'loss') === 'yes') {
+    const text = `${run.options.check ? 'Would adopt' : 'Adopting'} ${subject}:\n${list}`
+    return run.emit({ type: 'notice', level: 'info', text, data: { adopts: ids } })
   }
-  const question = `The cluster has ${subject}:\n${list}\nIf up adopts them, they get the settings of your files, and volumes keep their data.`
-  if (!process.stdin.isTTY)
-    throw usageError({
-      code: 'cannot-ask',
-      message: 'Objects from kubectl are adopted only with your consent, and there is no terminal to ask on',
-      cause: question,
-      next: 'To adopt them, give --yes.',
-    })
-  if (await promptYesNo(`${question}\nAdopt them? (yes/no) `, signal)) return
-  throw usageError({
-    code: 'not-confirmed',
-    message: 'Not confirmed, so no manifest was applied',
-    next: 'Run again and type yes, or give the objects in your files other names.',
-  })
+  await requireConsent(
+    run,
+    {
+      about: 'loss',
+      text: `The cluster has ${subject}:\n${list}\nIf up adopts them, they get the settings of your files, and volumes keep their data.`,
+      prompt: 'Adopt them?',
+      adviceForScripts: 'To adopt them, give --yes.',
+    },
+    {
+      message: 'Not confirmed, so no manifest was applied',
+      next: 'Run again and type yes, or give the objects in your files other names.',
+    },
+  )
 }
 
 const foreignObjectsError = (objects: readonly Unlabelled[]): AndamioError =>

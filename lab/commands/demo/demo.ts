@@ -1,10 +1,10 @@
 import { type AndamioError, exitCode, usageError } from '../../../engine/errors.ts'
-import { promptUser } from '../../../engine/play/consent/prompt.ts'
+import { requireConsent } from '../../../engine/play/consent/consent.ts'
+import { hasTerminal, promptUser } from '../../../engine/play/consent/prompt.ts'
 import { RunStopped } from '../../../engine/play/ending/stop.ts'
 import { defineStep, type Step, withPlay } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { type Check, runChecks } from '../../../engine/play/steps/checks.ts'
-import { promptYesNo } from '../../../engine/play/steps/confirm.ts'
 import { chosenSystems, withCheckContext, withDefaultIds } from '../../inventory/lab-systems.ts'
 import { findPodData, podDataWarning } from '../../steps/storage/pod-data.ts'
 
@@ -23,12 +23,13 @@ export const confirmDemo = ({ pause, system }: Show): Step =>
     async perform(run: Run): Promise<void> {
       const warnings = chosenSystems(run, system).flatMap(({ use: { shows } }) => shows ?? [])
       if (warnings.length === 0) throw nothingToShow(run, system)
-      if (pause && !process.stdin.isTTY) throw noTerminal()
-      if (run.options.yes) return
-      const question = [...warnings, podDataWarning, 'Continue? (yes/no) '].join('\n')
-      run.gate.isConfirmed = await promptYesNo(question, run.signal)
-      if (run.gate.isConfirmed) return
-      throw usageError({ code: 'not-confirmed', message: 'Nothing was done', next: 'Run again, or give --yes.' })
+      if (pause && !hasTerminal()) throw noTerminal()
+      await requireConsent(
+        run,
+        { about: 'loss', text: [...warnings, podDataWarning].join('\n') },
+        { message: 'Nothing was done', next: 'Run again, or give --yes.' },
+      )
+      run.gate.isConfirmed = true
     },
   })
 

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { labKey } from '../../../engine/inventory/lab.ts'
+import { decide } from '../../../engine/play/consent/consent.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { hasLabToRemove } from '../../../engine/play/steps/confirm.ts'
@@ -23,10 +24,11 @@ export const confirmDown = (): Step =>
       const { options, lab } = run
       const limited = run.hosts.isPartial
       const hosts = hostsToRemove(run)
+      const hasConsent = decide(options, 'loss') === 'yes'
       // `down --yes` must not wait for hosts that do not answer.
-      const skipsDiskInspection = options.yes && !options.check && !limited
+      const skipsDiskInspection = hasConsent && !options.check && !limited
       const disks = skipsDiskInspection ? hosts.map(diskLoss) : await findDiskLosses(run, hosts)
-      const place = options.yes || options.check ? undefined : await run.provider.place?.()
+      const place = hasConsent ? undefined : await run.provider.place?.()
       const reason = `This removes ${limited ? `${hosts.join(', ')} from ` : ''}the ${labelLab(lab.name)}${place ? `, in ${place}` : ''}.`
       const shared = listLossesOfDown(run, hosts)
       await run.gate.consent([...disks, ...(await findEtcdLosses(run, hosts)), ...shared], {

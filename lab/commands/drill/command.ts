@@ -91,7 +91,7 @@ async function start(run: Run, named: Drill | undefined): Promise<void> {
   const faults = await chosen.plan(run, await requireHealthyLab(run))
   const losses = await findPodData(run)
   if (losses.length > 0) await run.gate.consent(losses, { reason: consequence, byName: true })
-  else if (!run.options.check) await promptForLabName(run, consequence, 'no drill was started')
+  else await promptForLabName(run, consequence, 'no drill was started')
   run.ending.remindIfEndedEarly(() =>
     isDrillActive(run)
       ? { text: `The drill may have begun. To undo it: ${commandFor(run.lab, 'drill', 'undo')}` }

@@ -10,7 +10,6 @@ import { findFreePort } from '../../../engine/connection/testing/port.ts'
 import { createCaCertificate, createServerCertificate } from '../../../engine/pki/x509.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { type Check, CheckFailed } from '../../../engine/play/steps/checks.ts'
-import * as confirm from '../../../engine/play/steps/confirm.ts'
 import { labOf, runningOnLocalhost, strictProvider } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
 import { typeAnswers } from '../../../engine/play/testing/terminal.ts'
@@ -92,16 +91,7 @@ test('a command must pass on every host, and its output is not in the result', a
   ])
 })
 
-function useTerminal(isTTY: boolean): void {
-  const before = process.stdin.isTTY
-  process.stdin.isTTY = isTTY
-  onTestFinished(() => {
-    process.stdin.isTTY = before
-  })
-}
-
 test('without a terminal and --yes, commands are listed and not run', async () => {
-  useTerminal(false)
   const file = join(writeFolder(), 'ran')
   const { marks, printed } = await grade([`on: cp, run: touch ${file}`], { yes: false })
   expect(marks).toEqual(['not-graded: runs a command: needs your consent, or --yes'])
@@ -109,11 +99,10 @@ test('without a terminal and --yes, commands are listed and not run', async () =
 })
 
 test.each([true, false])('on a terminal, commands run if the answer is yes: %s', async answer => {
-  useTerminal(true)
-  const asked = vi.spyOn(confirm, 'promptYesNo').mockResolvedValue(answer)
+  const questions = typeAnswers(answer ? 'yes' : 'no')
   const file = join(writeFolder(), 'ran')
   await grade([`on: cp, run: touch ${file}`], { yes: false })
-  expect([asked.mock.calls[0]?.[0], existsSync(file)]).toEqual([expect.stringContaining(`touch ${file}`), answer])
+  expect([questions[0], existsSync(file)]).toEqual([expect.stringContaining(`touch ${file}`), answer])
 })
 
 test.each([false, true])('disturbing checks run last, and only with --disturb: %s', async disturb => {

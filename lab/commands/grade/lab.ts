@@ -2,12 +2,12 @@
 import { basename } from 'node:path'
 import { exitCode } from '../../../engine/errors.ts'
 import { applyLimit } from '../../../engine/inventory/groups.ts'
+import { confirm, decide } from '../../../engine/play/consent/consent.ts'
 import { adviseUp } from '../../../engine/play/context.ts'
 import { failureOf, RunStopped } from '../../../engine/play/ending/stop.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { CheckFailed, expect, runCheck } from '../../../engine/play/steps/checks.ts'
-import { promptYesNo } from '../../../engine/play/steps/confirm.ts'
 import { formatNameRanges, printable } from '../../../engine/report/text.ts'
 import { adminConfPath, cluster } from '../../../kube/api/cluster.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
@@ -74,9 +74,8 @@ async function askToRun(run: Run, { checks }: Rubric, disturb: boolean): Promise
   )
   if (lines.length === 0) return false
   const text = printable(['The rubric runs these commands as root:', ...lines].join('\n'))
-  if (!run.options.yes && process.stdin.isTTY) return promptYesNo(`${text}\nRun them? (yes/no) `, run.signal)
-  run.emit({ type: 'notice', level: 'info', shown: true, text })
-  return run.options.yes
+  if (decide(run.options, 'optional') !== 'ask') run.emit({ type: 'notice', level: 'info', shown: true, text })
+  return confirm(run, { about: 'optional', text, prompt: 'Run them?' })
 }
 
 /** Lets kubectl work on a control plane. */

@@ -12,6 +12,8 @@ export interface ScratchInventory {
   readonly lab: string
   readonly provider: string
   readonly file: string
+  /** The plan fails if the hosts may cost more than the inventory's limit. */
+  readonly hasPriceLimit: boolean
 }
 
 /** The copy of a user's file is written beside it, because the paths in an inventory are relative to it. */
@@ -20,7 +22,7 @@ export async function writeScratchInventory(nameOrPath: string): Promise<Scratch
   const document = parseDocument(original.text, { merge: true })
   // Throws, with line and column. All other mistakes are left to the plan.
   if (document.errors.length > 0 || !isMap(document.contents)) original.parse({ roleVars: {} })
-  const { provider, vagrant, protect, apps } = document.toJS()
+  const { provider, vagrant, ec2, protect, apps } = document.toJS()
   if (provider === 'static' || vagrant?.folder !== undefined)
     throw usageError({
       code: 'hosts-stay',
@@ -43,7 +45,7 @@ export async function writeScratchInventory(nameOrPath: string): Promise<Scratch
   } catch (error) {
     throw fileUnwritable(file, error as Error)
   }
-  return { lab, provider, file }
+  return { lab, provider, file, hasPriceLimit: ec2?.mostPerHour !== undefined }
 }
 
 /** Other providers refuse a network that is in use. Vagrant would give two labs the same addresses. */

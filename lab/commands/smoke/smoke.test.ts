@@ -22,7 +22,10 @@ async function smoke(answers: Readonly<Record<string, PlaybookRun>>) {
     return runs[name] ?? { exit: 0, events: [] }
   }
   const results = await runStages({ isInterrupted: false, run }, async () => void ran.push('ask'))
-  return { ran: ran.join(', '), report: formatReport({ lab: 'smoke-1', provider: 'ec2', file: '' }, results) }
+  return {
+    ran: ran.join(', '),
+    report: formatReport({ lab: 'smoke-1', provider: 'ec2', file: '', hasPriceLimit: false }, results),
+  }
 }
 
 const exits = (exit: number, ...events: readonly Event[]): PlaybookRun => ({ exit, events })

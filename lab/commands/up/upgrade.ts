@@ -1,8 +1,7 @@
-import { usageError } from '../../../engine/errors.ts'
+import { requireConsent } from '../../../engine/play/consent/consent.ts'
 import { play } from '../../../engine/play/plays/play.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
-import { promptYesNo } from '../../../engine/play/steps/confirm.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { unknown } from '../../../engine/resource/resource.ts'
@@ -110,13 +109,14 @@ async function checkDrains(run: Run, { outdated }: Upgrade, isResumed: boolean):
 async function confirm(run: Run, { version, outdated }: Upgrade, losses: readonly HostLoss[]): Promise<void> {
   const question = `This will upgrade ${Object.keys(outdated).join(', ')} to Kubernetes ${version}. Only a restore can undo it.`
   if (losses.length > 0) return run.gate.consent(losses, { reason: question })
-  if (run.options.check || run.options.yes) return
-  if (await promptYesNo(`${question}\nContinue? (yes/no) `, run.signal)) return
-  throw usageError({
-    code: 'not-confirmed',
-    message: 'Nothing was upgraded',
-    next: 'Run up again and answer yes, or set the previous version in the inventory.',
-  })
+  await requireConsent(
+    run,
+    { about: 'loss', text: question },
+    {
+      message: 'Nothing was upgraded',
+      next: 'Run up again and answer yes, or set the previous version in the inventory.',
+    },
+  )
 }
 
 const ifUpgrading = (step: Step): Step => ifSurveyFindsWork((_, view) => upgradeOf(view) !== undefined, step)

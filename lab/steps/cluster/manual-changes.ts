@@ -1,7 +1,7 @@
 import { usageError } from '../../../engine/errors.ts'
+import { confirm } from '../../../engine/play/consent/consent.ts'
 import { evaluateRoles } from '../../../engine/play/plays/role-evaluation.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
-import { promptYesNo } from '../../../engine/play/steps/confirm.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { probeResources } from '../../../engine/resource/probe-runner.ts'
 import { isHighlyAvailable } from '../../../kube/api/cluster.ts'
@@ -32,10 +32,7 @@ export async function confirmOverwrite(run: Run, blocker: Failure | undefined): 
   if (run.options.check)
     run.ending.remind('An earlier release built this lab, so up asks before it first repairs the settings of kubeadm.')
   // A separate prompt, because the run continues after a no.
-  const isAgreed =
-    run.options.check ||
-    run.options.yes ||
-    (process.stdin.isTTY && (await promptYesNo(`${list}\nOverwrite them? (yes/no) `, run.signal)))
+  const isAgreed = await confirm(run, { about: 'optional', text: list, prompt: 'Overwrite them?' })
   if (!isAgreed) return keepManualChanges(run, list, next)
   await run.gate.consent(
     found

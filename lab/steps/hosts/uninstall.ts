@@ -39,7 +39,7 @@ export function uninstall(): Step {
       const reason = `This removes Kubernetes with all its objects from ${run.hosts.inGroup('all').join(', ')}. Exported data and volumes stay.`
       const losses = await findLosses(run)
       if (losses.length > 0) await run.gate.consent(losses, { reason, byName: true })
-      else if (!run.options.check) await promptForLabName(run, reason, 'nothing was removed')
+      else await promptForLabName(run, reason, 'nothing was removed')
       if (hasExternalEtcd(run.reach())) await play('Remove etcd', { on: etcdGroup, roles: [nodeAbsent] }).perform(run)
       await remove.perform(run)
       const hosts = formatNameRanges(run.hosts.inGroup('all'))

@@ -354,7 +354,7 @@ function mirrorResource(
   initial: PartsPlan,
   archive: MirrorArchive | undefined,
 ): Resource<readonly string[], undefined> {
-  const offerRetry = run.options.yes ? undefined : createRetryOffer(run.signal)
+  const offerRetry = createRetryOffer(run.signal, run.options)
   const options = { cacheFolder: cacheFolder(), emit: run.emit, signal: run.signal, offerRetry }
   // Which parts the archive lacks is known only after its download.
   const origin = archive ? 'imported or built' : 'built'

@@ -3,10 +3,10 @@
 import { usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Options } from '../../../engine/play/arguments/options.ts'
+import { decide, requireConsent } from '../../../engine/play/consent/consent.ts'
 import { hasHosts } from '../../../engine/play/context.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
-import { promptYesNo } from '../../../engine/play/steps/confirm.ts'
 import { sharedTarget, stopHosts } from '../../../engine/play/steps/hosts.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { chooseTag } from '../../../kube/images/kept-tags.ts'
@@ -99,15 +99,16 @@ export async function confirmUpdate(run: Run, next: LabParts): Promise<void> {
   const restarts = hosts.length > 0 ? `${hosts.join(', ')} with a new kernel` : 'no host'
   const text = `The update restarts ${restarts}, and replaces ${pods.length > 0 ? `the pods of ${pods.join(', ')}` : 'no pod'}.`
   const losses = listPodLosses(run, stored, next)
-  const { check, yes } = run.options
+  const { check } = run.options
   if (check) run.ending.remind(text)
-  else if (yes || hosts.length + pods.length === 0) run.emit({ type: 'notice', level: 'info', text })
-  else if (losses.length === 0 && !(await promptYesNo(`${text}\nContinue? (yes/no) `, run.signal)))
-    throw usageError({
-      code: 'not-confirmed',
-      message: 'Nothing was updated',
-      next: `Run the same command again and answer yes. ${withoutUpdate}`,
-    })
+  else if (decide(run.options, 'loss') === 'yes' || hosts.length + pods.length === 0)
+    run.emit({ type: 'notice', level: 'info', text })
+  else if (losses.length === 0)
+    await requireConsent(
+      run,
+      { about: 'loss', text },
+      { message: 'Nothing was updated', next: `Run the same command again and answer yes. ${withoutUpdate}` },
+    )
   await run.gate.consent(losses, { reason: text, next: `Copy these files out first. ${withoutUpdate}` })
   partsOfRun(run).hasUpdateBegun = !check
 }
