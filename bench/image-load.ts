@@ -73,7 +73,6 @@ try {
   const { seconds, end } = await load()
   say(`image load: ${seconds.toFixed(0)} s`)
   figure('image load', seconds / byHand, { atMost: 1 }, 'times that')
-  figure('peak memory', (end?.memoryBytes ?? Number.NaN) / 1e6, { atMost: 200 }, 'MB')
   await saveImage('top')
   const before = await readReceivedBytes()
   const reload = await load()

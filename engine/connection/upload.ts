@@ -3,7 +3,6 @@ import { dirname } from 'node:path/posix'
 import { PassThrough, Readable } from 'node:stream'
 import { tar } from '../archive/tar.ts'
 import { AndamioError } from '../errors.ts'
-import { countStreamed } from '../process/heap.mjs'
 import { quote } from '../shell/quote.ts'
 import { raw, sh } from '../shell/sh.ts'
 import {
@@ -179,10 +178,7 @@ export async function sendStream(
   const stdout = new PassThrough()
   const isReady = new Promise(resolve => stdout.on('data', resolve))
   async function* input(): AsyncGenerator<Uint8Array> {
-    for (const chunk of chunks) {
-      yield chunk
-      countStreamed(chunk.length)
-    }
+    yield* chunks
     if (renew) yield Buffer.from(`${await isReady.then(renew)}\n${guardEnd}`)
   }
   const stdin = Readable.from(input(), { objectMode: false })

@@ -10,7 +10,6 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { cachedDataVersionTag } from 'node:v8'
 import { Script } from 'node:vm'
-import { beforeSmallHeap } from './heap.mjs'
 
 /**
  * A program: its folder in the cache, its main files, relative to the project, and replacements for packages.
@@ -31,8 +30,6 @@ export const scriptName = 'bundle.js'
 /** @typedef {Record<string, () => Promise<any>>} Loaders */
 /** @type {Map<string, Loaders>} */
 const scripts = new Map()
-/** @type {Map<string, { bundle: string, script: Script }>} */
-const uncached = new Map()
 
 /**
  * Returns the folder of a program's bundle: one script loads many times as fast as hundreds of small modules, and
@@ -99,11 +96,8 @@ function runScript(bundle) {
   const cacheFile = codeCacheOf(bundle)
   const cachedData = isPrivate(cacheFile) ? readFileSync(cacheFile) : undefined
   const script = new Script(readFileSync(filename).toString('latin1'), { filename, cachedData })
-  if (cachedData === undefined || script.cachedDataRejected) {
-    uncached.set(cacheFile, { bundle, script })
-    // A small heap drops compiled code that has not run lately.
-    for (const event of ['exit', beforeSmallHeap]) process.once(event, saveCodeCaches)
-  }
+  if (cachedData === undefined || script.cachedDataRejected)
+    process.once('exit', () => saveCodeCache(cacheFile, script))
   const module = { exports: {} }
   script.runInThisContext()(module, createRequire(here), (/** @type {string} */ url) => import(url))
   return module.exports
@@ -116,19 +110,18 @@ function runScript(bundle) {
  */
 const codeCacheOf = bundle => join(bundle, `${basename(process.argv[1] ?? '')}.${cachedDataVersionTag()}.cache`)
 
-/** Saves the code compiled so far for bundles that had no code cache. */
-function saveCodeCaches() {
-  for (const [file, { bundle, script }] of uncached) {
-    // A flag has changed since the start.
-    if (file !== codeCacheOf(bundle)) continue
-    try {
-      writeFileSync(`${file}.${process.pid}`, script.createCachedData(), { mode: 0o600, flush: true })
-      renameSync(`${file}.${process.pid}`, file)
-    } catch {
-      // Without it, the next run only starts more slowly.
-    }
+/**
+ * Saves the code that V8 has compiled so far.
+ * @param {string} file
+ * @param {Script} script
+ */
+function saveCodeCache(file, script) {
+  try {
+    writeFileSync(`${file}.${process.pid}`, script.createCachedData(), { mode: 0o600, flush: true })
+    renameSync(`${file}.${process.pid}`, file)
+  } catch {
+    // Without it, the next run only starts more slowly.
   }
-  uncached.clear()
 }
 
 /**

@@ -5,7 +5,6 @@ import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { installed, programIn } from '../../engine/inventory/called-as.mjs'
 import { bundleOf, load } from '../../engine/process/bundle.mjs'
-import { keepHeapSmall, keepYoungHeapSmall } from '../../engine/process/heap.mjs'
 import { watchOutput } from '../../engine/process/output.mjs'
 import { commandsByName } from '../../lab/program/commands.mjs'
 
@@ -28,8 +27,6 @@ const entries = {
 const ours = ['playbook.mjs', 'index.mjs', 'lab-plays.mjs', 'program.mjs'].map(name => join(here, name))
 /** @type {Promise<string | undefined> | undefined} */
 let bundle
-/** The CPU time that counts as a program's start. The heap grows with the work done, not with the time waited. */
-const startMicroseconds = 1_000_000
 
 /**
  * Runs `main` with the arguments of this process, which ends with its status.
@@ -60,22 +57,7 @@ async function prepare() {
   const program = { name: 'program', entries: Object.values(entries) }
   // Other playbooks import up.mjs at run time, for its plays.
   const playbooks = [programIn().file, join(here, '../up.mjs')]
-  const folder = installed || playbooks.every(file => isPlain(file)) ? await bundleOf(program) : undefined
-  // With a small heap, V8 would drop its compiled code between the rounds of a watch.
-  if (programIn().args.includes('--watch')) return folder
-  keepYoungHeapSmall()
-  watchEndOfStart(process.cpuUsage())
-  return folder
-}
-
-/** @param {NodeJS.CpuUsage} began */
-function watchEndOfStart(began) {
-  const timer = setInterval(() => {
-    const { user, system } = process.cpuUsage(began)
-    if (user + system < startMicroseconds) return
-    clearInterval(timer)
-    keepHeapSmall()
-  }, 200).unref()
+  return installed || playbooks.every(file => isPlain(file)) ? bundleOf(program) : undefined
 }
 
 /**

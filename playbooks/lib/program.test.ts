@@ -15,7 +15,7 @@ import { dirname, join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { describe, expect, it } from 'vitest'
-import { useSharedFolder, writeFolder } from '../../engine/testing/scratch.ts'
+import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { isPlain } from './program.mjs'
 
 const playbooks = fileURLToPath(new URL('..', import.meta.url))
@@ -94,20 +94,6 @@ describe('the program', () => {
     truncateSync(file, Math.floor(size / 2))
     expect(await run(status)).toEqual(expected)
     expect(statSync(file).ino).not.toBe(ino)
-  })
-
-  it('keeps its compiled code if a large folder asks for a small heap at once', async () => {
-    const files = writeFolder(Object.fromEntries(Array.from({ length: 600 }, (_, index) => [`${index}`, ''])))
-    const playbook = written(
-      'large.mjs',
-      `import { playbook } from '${pathToFileURL(join(playbooks, 'lib/playbook.mjs'))}'
-await playbook('large', { summary: '' }, ({ resources }) => {
-  resources.folder({ path: '/srv/a', from: ${JSON.stringify(files)} })
-  return []
-})`,
-    )
-    await run(playbook)
-    expect(readdirSync(cache().manifest.folder)).toContainEqual(expect.stringMatching(/^large\.mjs\.\d+\.cache$/))
   })
 
   it('is bundled again if a source has changed or its record is corrupt', async () => {

@@ -6,7 +6,6 @@ import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
 import { createProxyAgent } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { bundleOf, load } from '../../engine/process/bundle.mjs'
-import { keepHeapSmall } from '../../engine/process/heap.mjs'
 import { readPastedKeys } from './credentials-file.ts'
 
 /** The EC2 calls that a lab uses: an administrator must permit these. */
@@ -186,11 +185,7 @@ function loadSdk(): Promise<Sdk> {
   const entry = 'providers/ec2/sdk.ts'
   // Only the package's ES modules can be tree-shaken.
   const alias = { '@aws-sdk/client-ec2': '@aws-sdk/client-ec2/dist-es/index.js' }
-  loadedSdk ??= bundleOf({ name: 'aws-sdk', entries: [entry], alias }).then(bundle => {
-    // Startup tuning does not help a run that waits for AWS, and the SDK would grow the heap permanently.
-    keepHeapSmall()
-    return load(bundle, entry)
-  })
+  loadedSdk ??= bundleOf({ name: 'aws-sdk', entries: [entry], alias }).then(bundle => load(bundle, entry))
   return loadedSdk
 }
 

@@ -2,7 +2,6 @@ import { createCipheriv, createHash, randomBytes } from 'node:crypto'
 import { join } from 'node:path/posix'
 import type { Run } from '../../engine/play/run/run.ts'
 import { type Check, expect } from '../../engine/play/steps/checks.ts'
-import { countStreamed } from '../../engine/process/heap.mjs'
 import { Secret } from '../../engine/shell/secret.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { cluster } from '../../kube/api/cluster.ts'
@@ -132,7 +131,6 @@ export async function expectChecksum(url: string, sha256: string, token: string,
     for await (const chunk of response) {
       hash.update(chunk)
       bytes += chunk.length
-      countStreamed(chunk.length)
     }
   } catch (error) {
     expect(false, `GET ${url}: interrupted after ${bytes} bytes: ${describeRequestError(error)}`)
@@ -159,10 +157,7 @@ export class TestBytes {
   *pieces(): Generator<Buffer> {
     const stream = createCipheriv('aes-256-ctr', this.#key, Buffer.alloc(16))
     const zeros = Buffer.alloc(chunkBytes)
-    for (let left = this.length; left > 0; left -= chunkBytes) {
-      yield stream.update(zeros.subarray(0, left))
-      countStreamed(chunkBytes)
-    }
+    for (let left = this.length; left > 0; left -= chunkBytes) yield stream.update(zeros.subarray(0, left))
   }
 
   /** SHA-256, in base64 as in a Content-Digest. */

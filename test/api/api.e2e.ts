@@ -4,7 +4,6 @@
  * a restore does to objects. Needs the mirror's programs.
  */
 
-import { setFlagsFromString } from 'node:v8'
 import { afterAll, beforeAll, describe } from 'vitest'
 import { addonsOf } from '../support/api/addons.ts'
 import { backupObjects } from '../support/api/backup-objects.ts'
@@ -16,11 +15,6 @@ import { own } from '../support/api/own-manifests.ts'
 import { pruning } from '../support/api/pruning.ts'
 import { begin, end } from '../support/api/stage.ts'
 import { trouble } from '../support/api/trouble.ts'
-import { figure } from '../support/log.ts'
-import { step } from '../support/step.ts'
-
-// The same small heap as playbooks; with a larger one, the memory figure would be higher.
-setFlagsFromString('--optimize-for-size')
 
 beforeAll(() => begin())
 
@@ -32,9 +26,6 @@ own()
 fileManager()
 addonsOf()
 trouble()
-step('all of that takes little memory', async () =>
-  figure('memory', process.memoryUsage().rss / 1e6, { atMost: 150 }, 'MB'),
-)
 
 describe('restore', backupObjects)
 

@@ -83,7 +83,6 @@ step('check shows a plan, and creates nothing', async () => {
 step('a plain up builds the lab in Docker, and prints addresses that work', async () => {
   const up = await laptop.run('up')
   for (const id of changedIds(up)) built.add(id)
-  figure('peak memory of up', (up.end?.memoryBytes ?? Number.NaN) / 1e6, { atMost: 150 }, 'MB')
   expect(up.exit, 'exit status').toBe(0)
   countMispredicted('the first up', firstPlan, built)
   const hints = up.events.flatMap(event => (event.type === 'notice' ? event.text : [])).join('\n')

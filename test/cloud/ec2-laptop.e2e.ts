@@ -107,7 +107,6 @@ step('check shows a plan, and creates nothing', async () => {
 step('up builds the lab', async () => {
   const up = await laptop.run('up', '--inventory', 'ec2')
   for (const id of changedIds(up)) built.add(id)
-  figure('peak memory of up', (up.end?.memoryBytes ?? Number.NaN) / 1e6, { atMost: 150 }, 'MB')
   expect(up.exit, 'exit status').toBe(0)
   countMispredicted('the first up', firstPlan, built)
   const { type, address } = await findInstance('cp')

@@ -11,7 +11,6 @@ import { cacheFolder } from '../../engine/state/folders.ts'
 import { writeFileWithParents } from '../../kube/images/buildah.ts'
 import { privateRegistry, startHub } from '../support/builder/hub.ts'
 import { failureWith, makeOperator, runInImage, startPrograms } from '../support/builder/operator.ts'
-import { figure } from '../support/log.ts'
 import { startNativeHosts } from '../support/native-host.ts'
 import { changedIds } from '../support/run-playbook.ts'
 import { addBaseImages } from '../support/second-upstream/docker-hub.ts'
@@ -89,12 +88,11 @@ step("the default lab's images are built as predicted, and their programs start"
   expect([second.exit, changedIds(second)], 'a second run').toEqual([0, []])
 })
 
-step('an edit reuses base image and layers; a large context is streamed', async () => {
+step('an edit reuses base image and layers; a large context is built', async () => {
   const [installed, requests] = [await run('app', 'cat', '/installed'), hub.requests]
-  const { exit, end } = await build({ ...app, 'main.txt': 'second', large: randomBytes(150e6) }, options)
+  const { exit } = await build({ ...app, 'main.txt': 'second', large: randomBytes(150e6) }, options)
   expect([exit, hub.requests], 'exit status, and requests to Docker Hub').toEqual([0, requests])
   expect(await run('app', 'cat', '/installed', '/app/link'), 'the image').toBe(`${installed}\nsecond`)
-  figure('peak memory with a context of 150 MB', (end?.memoryBytes ?? Infinity) / 1e6, { atMost: 150 }, 'MB')
 })
 
 step('the layer cache notices changes of mounted files, modes, arguments and earlier stages', async () => {

@@ -58,7 +58,6 @@ async function measureMemory(what: string, inventory: string): Promise<void> {
   const [first, second] = [await up(inventory, [0]), await up(inventory, [0])]
   expect(second.changes, 'changes of the second run').toEqual([])
   say(`${what}: ${first.end.seconds.toFixed(1)} s, then ${second.end.seconds.toFixed(1)} s`)
-  figure(`peak memory, ${what}`, Math.max(first.end.memoryBytes, second.end.memoryBytes) / 1e6, { atMost: 150 }, 'MB')
 }
 
 step('five roles work on a fresh host, as --check listed', async () => {

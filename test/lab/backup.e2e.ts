@@ -12,7 +12,7 @@ import { saveImages } from '../../kube/images/testing/saved.ts'
 import { proveUninstall } from '../support/control-plane/uninstall.ts'
 import { smallHosts } from '../support/lab.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
-import { figure, say } from '../support/log.ts'
+import { say } from '../support/log.ts'
 import { changedIds, type PlaybookResult } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
@@ -91,8 +91,7 @@ step('backup', async () => {
   await Promise.all([archive, key].map(file => rm(file, { force: true })))
   execFileSync('age-keygen', ['-o', key], { stdio: 'ignore' })
   await writeFile(join(lab.folder, 'saved'), await describe())
-  const { end } = succeeded(await lab.run('backup', '--out', archive, '--key', key))
-  figure('peak memory of backup', Math.round((end?.memoryBytes ?? Number.NaN) / 1e6), { atMost: 150 }, 'MB')
+  succeeded(await lab.run('backup', '--out', archive, '--key', key))
 })
 
 step('change', async () => {

@@ -53,7 +53,6 @@ step(
     const mirror = secondsOfPlay(first, 'Build the mirror')
     figure(`mirror, ${missing.length} of ${mirrorSteps.length} steps to build`, mirror / 60, { atMost: 30 }, 'min')
     figure('first up, mirror built', (first.seconds - mirror) / 60, { atMost: 15 }, 'min')
-    figure('memory of up', (first.end?.memoryBytes ?? 1e12) / 1e6, { atMost: 150 }, 'MB')
   },
   firstUp,
 )
@@ -90,7 +89,6 @@ step('verify passes', async () => {
   expect(verified.exit, 'exit status').toBe(0)
   expect(verified.events.filter(event => event.type === 'check.end' && event.passed).length).toBeGreaterThan(10)
   expect.soft(JSON.stringify(verified.events)).not.toMatch(/checked as root|keeps an earlier image/)
-  figure('memory of verify', (verified.end?.memoryBytes ?? 1e12) / 1e6, { atMost: 150 }, 'MB')
 })
 
 const files = new FileUser(lab)

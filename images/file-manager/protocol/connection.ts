@@ -1,5 +1,4 @@
 import type { Socket } from 'node:net'
-import { countStreamed } from '../../../engine/process/heap.mjs'
 import { FileManagerError } from './errors.ts'
 import { type ControlKind, controlFrame, creditFrame, FrameReader, headerSize, writeHeader } from './frames.ts'
 import { flow } from './limits.ts'
@@ -81,7 +80,6 @@ export class Connection {
     const size = framed.length - headerSize
     if (this.#why !== undefined) return Promise.resolve()
     writeHeader(framed, 'data', id, size)
-    countStreamed(size)
     return new Promise(resolve => {
       this.#write(framed, () => {
         this.reserve(-size)
@@ -155,7 +153,6 @@ export class Connection {
   }
 
   #receive(chunk: Buffer): void {
-    countStreamed(chunk.length)
     this.heardAt = performance.now()
     try {
       this.#reader.push(chunk)

@@ -54,7 +54,10 @@ export class Bed {
   }
 }
 
-/** Returns the peak memory of a running process, in MB. */
+/** In MiB, as in the manifests. */
+export const podMemoryLimit = 256
+
+/** Returns the peak memory of a running process, in MiB. */
 export function mostMemory({ child }: Program): number {
   assert(child.exitCode === null && child.signalCode === null, 'the server is running')
   return peakMemoryOf(child.pid ?? 0) / 2 ** 20

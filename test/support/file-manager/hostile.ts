@@ -14,7 +14,7 @@ import { collectResponses, sessionBytes } from '../../../images/file-manager/tes
 import { get, put } from '../../../images/file-manager/testing/transfer.ts'
 import { figure, say } from '../log.ts'
 import { step } from '../step.ts'
-import { type Bed, mostMemory } from './bed.ts'
+import { type Bed, mostMemory, podMemoryLimit } from './bed.ts'
 
 /**
  * Traffic of hostile clients: invalid frames, sessions split at every byte, names of paths outside, silent connections.
@@ -37,7 +37,7 @@ export function frameSteps(bed: Bed, random: Random, frames: number): void {
     }
     await Promise.all(Array.from({ length: 16 }, lane))
     say(`${mutated} mutated frames over ${connections} connections`)
-    figure('memory after mutated frames', mostMemory(program), { atMost: 150 }, 'MB')
+    figure('memory after mutated frames', mostMemory(program), { atMost: podMemoryLimit }, 'MiB')
     assert(!/internal:/.test(program.output), 'no unexpected errors are logged')
     const names = readdirSync(data).filter(name => !name.startsWith('.andamio-partial-'))
     expect(
@@ -156,7 +156,7 @@ export function lorisSteps(bed: Bed, sockets: number, rounds: number): void {
       )
       figure('failures of the honest client', rounds - among.length, { atMost: 0 }, 'rounds')
       figure('slowest round of the honest client among slow connections', among.at(-1) ?? 0, { atMost: 5000 }, 'ms')
-      figure('memory with slow connections', mostMemory(program), { atMost: 150 }, 'MB')
+      figure('memory with slow connections', mostMemory(program), { atMost: podMemoryLimit }, 'MiB')
     } finally {
       stopped = true
       await program.ended('SIGKILL')

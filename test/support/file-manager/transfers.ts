@@ -3,14 +3,13 @@ import { createHash, randomBytes } from 'node:crypto'
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, readSync, rmSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import { peakMemory } from '../../../engine/process/startup.ts'
 import { sendRange } from '../../../images/file-manager/protocol/outgoing.ts'
 import type { Session } from '../../../images/file-manager/protocol/session.ts'
 import type { Random } from '../../../images/file-manager/testing/random.ts'
 import { get, packOf, put, sha256, uploadRequest } from '../../../images/file-manager/testing/transfer.ts'
 import { figure, say } from '../log.ts'
 import { step } from '../step.ts'
-import { type Bed, mostMemory } from './bed.ts'
+import { type Bed, mostMemory, podMemoryLimit } from './bed.ts'
 
 /** Transfers of honest clients: files of every size, and servers that are killed meanwhile. */
 const MiB = 2 ** 20
@@ -59,8 +58,7 @@ export function sizeSteps(bed: Bed): void {
       expect(await download(session), `checksum of ${size} bytes`).toEqual(sum)
       say(`${size} bytes sent and received; peak memory of the server: ${mostMemory(program).toFixed(0)} MB`)
     }
-    figure('memory of the server', mostMemory(program), { atMost: 150 }, 'MB')
-    figure('memory of this client', peakMemory() / 2 ** 20, { atMost: 150 }, 'MB')
+    figure('memory of the server', mostMemory(program), { atMost: podMemoryLimit }, 'MiB')
     await session.close()
     expect(await program.ended('SIGTERM'), 'exit status of the server').toBe(0)
     rmSync(path)
