@@ -14,8 +14,9 @@ const server = require('node:https').createServer({ cert, key }, (_, response) =
 server.on('keylog', () => setImmediate(() => { Atomics.store(answered, 0, 1); Atomics.notify(answered, 0) }))
 server.listen(0, '127.0.0.1', () => parentPort.postMessage(server.address().port))`
 
-test('a request works although the server has answered the handshake before it', async () => {
-  const authority = await createCaCertificate('test', 1)
+const authority = await createCaCertificate('test', 1)
+
+async function connectToServer() {
   const { certificate: cert, key } = await createServerCertificate(authority, ['registry'], 1)
   const answered = new Int32Array(new SharedArrayBuffer(4))
   const worker = new Worker(server, { eval: true, execArgv: [], workerData: { cert, key, answered } })
@@ -23,8 +24,20 @@ test('a request works although the server has answered the handshake before it',
   const [port] = await once(worker, 'message')
   const socket = connect(port, '127.0.0.1')
   await once(socket, 'connect')
+  return { socket, answered }
+}
 
+test('a request works although the server has answered the handshake before it', async () => {
+  const { socket, answered } = await connectToServer()
   const secure = startTls({ socket, servername: 'registry', ca: authority.certificate })
   expect(Atomics.wait(answered, 0, 0, 30_000)).not.toBe('timed-out')
   expect(await text(await waitForResponse(get({ createConnection: () => secure })))).toBe('served')
+})
+
+test('a wrong certificate fails the request, and closes the connection', async () => {
+  const { socket } = await connectToServer()
+  const closed = new Promise(resolve => socket.on('close', resolve))
+  const secure = startTls({ socket, servername: 'other', ca: authority.certificate })
+  await expect(waitForResponse(get({ createConnection: () => secure }))).rejects.toThrow('altnames')
+  await closed
 })

@@ -1,15 +1,14 @@
-import type { Duplex } from 'node:stream'
+import { Socket } from 'node:net'
+import { Duplex } from 'node:stream'
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls'
 
-/** Starts TLS on an open connection, for an HTTP request. */
-export const startTls = (options: ConnectionOptions & { readonly socket: Duplex }): TLSSocket =>
-  allowEarlyHandshake(connect(options))
-
 /**
- * Node's HTTP client fails with `socket hang up` if a connected socket has unread bytes when a request takes it. But
- * TLS on an open connection greets at once, and a near server may have answered by then. No option turns that check off.
+ * Starts TLS on an open connection, for an HTTP request. The handshake begins at once, and a near server may answer
+ * before the request has taken the socket. Node's HTTP client takes unread bytes on a TCP socket for a stale response
+ * and fails with `socket hang up`, so TLS gets the socket as a plain stream.
  */
-export function allowEarlyHandshake<Socket extends Duplex>(socket: Socket): Socket {
-  Object.assign(Reflect.get(socket, '_handle') ?? {}, { hasPendingRead: () => false })
-  return socket
+export function startTls({ socket, ...options }: ConnectionOptions & { readonly socket: Duplex }): TLSSocket {
+  // Node documents this form of the argument, but its types lack it.
+  const sides = { readable: socket, writable: socket } as unknown as Duplex
+  return connect({ ...options, socket: socket instanceof Socket ? Duplex.from(sides) : socket })
 }
