@@ -6,7 +6,7 @@ import type { LookupFunction } from 'node:net'
 import type { ConnectionOptions, SecureContext } from 'node:tls'
 import pRetry from 'p-retry'
 import { unlessAborted } from './failures.ts'
-import { createProxyAgent, findProxy, ProxyRefused } from './proxy.ts'
+import { findProxy, ProxyRefused, proxyAgentFor } from './proxy.ts'
 
 const maxRedirects = 10
 /** Idle timeout: an attempt fails when no data has arrived for this long, so slow downloads can finish. */
@@ -133,10 +133,7 @@ const lookup: LookupFunction = (hostname, options, done) => {
   )
 }
 
-/**
- * Sends a request through this machine's proxy, and follows redirects. It avoids `fetch`, whose
- * WebAssembly parser raises the peak memory of a run by about 40 MB.
- */
+/** Sends a request through this machine's proxy, and follows redirects. */
 async function send(
   url: string,
   signal: AbortSignal,
@@ -144,12 +141,12 @@ async function send(
   onProgress: () => void,
 ): Promise<IncomingMessage> {
   const { method = 'GET', accept = '*/*', authorization, direct, range } = options
-  const agent = direct ? undefined : await createProxyAgent()
   const tls = options.ca ? await tlsOptionsFor(options.ca) : {}
   let target = new URL(url)
   const { origin } = target
   for (let redirects = 0; redirects <= maxRedirects; redirects++) {
     const { get } = await (target.protocol === 'http:' ? import('node:http') : import('node:https'))
+    const agent = direct ? undefined : await proxyAgentFor(target)
     const login = authorization && target.origin === origin ? { authorization } : {}
     const headers = { 'user-agent': 'andamio', accept, ...login, ...(range && { range }) }
     const sending = new Promise<IncomingMessage>((resolve, reject) => {

@@ -1,3 +1,4 @@
+import type { RequestListener } from 'node:http'
 import { createServer, getDefaultAutoSelectFamilyAttemptTimeout } from 'node:net'
 import { beforeEach, expect, test } from 'vitest'
 import { createCaCertificate, createServerCertificate } from '../pki/x509.ts'
@@ -41,6 +42,13 @@ test.each([
   const { host } = await start()
   useProxy(`http://${login}${host}`)
   await expect(get(`${scheme}://keys.test/`)).rejects.toThrow(`the proxy ${host} ${cause}`)
+})
+
+test('a redirect from HTTP to HTTPS stays behind the proxy', async () => {
+  const redirect: RequestListener = ({ url }, response) =>
+    url === '/old' ? response.writeHead(301, { location: 'https://keys.test/' }).end() : response.end('a key')
+  useProxy(`ana:${proxyPassword}@${(await startProxy(redirect, pair)).host}`)
+  expect(await get('http://keys.test/old')).toBe('a key')
 })
 
 test('an unknown CA is refused, with the variable that adds it', async () => {

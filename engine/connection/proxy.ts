@@ -1,15 +1,13 @@
 // HTTP_PROXY, HTTPS_PROXY and NO_PROXY, for the requests of this machine.
 import { once } from 'node:events'
-import type { Agent, ClientRequest } from 'node:http'
+import type { Agent, ClientRequestArgs } from 'node:http'
 import type { AgentOptions } from 'node:https'
-import { connect, isIPv6, type Socket, setDefaultAutoSelectFamilyAttemptTimeout } from 'node:net'
+import { connect, isIPv6, setDefaultAutoSelectFamilyAttemptTimeout } from 'node:net'
 import { unescape as decode } from 'node:querystring'
-import { checkServerIdentity } from 'node:tls'
-import type { AgentConnectOpts } from 'agent-base'
+import type { Duplex } from 'node:stream'
 import { getProxyForUrl } from 'proxy-from-env'
 import { Secret } from '../shell/secret.ts'
 import { withTimeout } from './failures.ts'
-import { allowEarlyHandshake } from './start-tls.ts'
 
 // By default Node tries a server's next address after 250 ms, which is less than a round trip on a slow network.
 setDefaultAutoSelectFamilyAttemptTimeout(2000)
@@ -41,25 +39,20 @@ const configuredProxies = (): readonly string[] =>
 
 export const isLoopback = ({ hostname }: URL): boolean => /^((.+\.)?localhost|127(\.\d+){3}|\[::1\])$/.test(hostname)
 
-/** Returns an agent that chooses the proxy for each request, or undefined if no proxy variable is set. */
+/** Returns an agent for HTTPS that chooses the proxy for each connection, or undefined if no proxy variable is set. */
 export async function createProxyAgent(options: AgentOptions = {}): Promise<Agent | undefined> {
   if (configuredProxies().length === 0) return undefined
-  const [base, { HttpProxyAgent }, http, https] = await Promise.all([
-    import('agent-base'),
-    import('http-proxy-agent'),
-    import('node:http'),
-    import('node:https'),
-  ])
-  class ProxyAgent extends base.Agent {
-    async connect(request: ClientRequest, target: AgentConnectOpts): Promise<Agent | Socket> {
-      const { secureEndpoint, host = '', port } = target
-      const url = new URL(`${secureEndpoint ? 'https' : 'http'}://${isIPv6(host) ? `[${host}]` : host}:${port}`)
-      const proxy = await findProxy(url)
-      if (!proxy) return (secureEndpoint ? https : http).globalAgent
-      return secureEndpoint ? openTunnel(proxy, request, target) : new HttpProxyAgent(proxy)
-    }
-  }
-  return new ProxyAgent(options)
+  const agent = new (await import('node:https')).Agent(options)
+  agent.createConnection = (target, opened: (error: Error | null, socket?: Duplex) => void) =>
+    void openConnection(target).then(socket => opened(null, socket), opened)
+  return agent
+}
+
+/** Returns the agent for one URL, which may also be of plain HTTP. Undefined stands for Node's default. */
+export async function proxyAgentFor(url: URL): Promise<Agent | undefined> {
+  if (url.protocol === 'https:') return createProxyAgent()
+  const proxy = await findProxy(url)
+  return proxy && new (await import('node:http')).Agent({ proxyEnv: { http_proxy: proxy.href } })
 }
 
 /** The proxy for a URL; undefined for a direct connection. */
@@ -96,27 +89,23 @@ async function probeProxy(text: string): Promise<URL | undefined> {
   }
 }
 
-/** Throws if the proxy refuses the tunnel; the library would return that as the server's response. */
-async function openTunnel(proxy: URL, request: ClientRequest, target: AgentConnectOpts): Promise<Socket> {
-  const { HttpsProxyAgent } = await import('https-proxy-agent')
-  const { host = '' } = target
-  const timeout = new AbortController()
-  const timer = setTimeout(() => timeout.abort(new Error(`the proxy ${proxy.host} timed out`)), tunnelMs)
-  let status = 0
-  request.once('proxyConnect', ({ statusCode }) => {
-    status = statusCode
-  })
-  const socket = await new HttpsProxyAgent(proxy, { signal: timeout.signal })
-    .connect(request, {
-      ...target,
-      secureEndpoint: true,
-      // For an IP address, Node would compare the certificate with the name of the proxy.
-      checkServerIdentity: (_, certificate) => checkServerIdentity(host, certificate),
-    })
-    .finally(() => clearTimeout(timer))
-  if (status === 200) return allowEarlyHandshake(socket)
-  throw new ProxyRefused(proxy, host, status)
+/** Opens a TLS connection, through the proxy if there is one for the target. Throws `ProxyRefused`. */
+async function openConnection(target: ClientRequestArgs): Promise<Duplex | undefined> {
+  const { Agent } = await import('node:https')
+  const host = target.host ?? ''
+  const proxy = await findProxy(new URL(`https://${isIPv6(host) ? `[${host}]` : host}:${target.port}`))
+  if (!proxy) return new Agent().createConnection(target) ?? undefined
+  const agent = new Agent({ proxyEnv: { https_proxy: proxy.href } })
+  return new Promise((resolve, reject) =>
+    agent.createConnection({ ...target, timeout: tunnelMs }, (error: TunnelError | null, socket) => {
+      if (!error) return resolve(socket)
+      socket.destroy()
+      reject(error.statusCode ? new ProxyRefused(proxy, host, error.statusCode) : error)
+    }),
+  )
 }
+
+type TunnelError = Error & { readonly statusCode?: number }
 
 export class ProxyRefused extends Error {
   readonly code = 'ERR_PROXY_TUNNEL'

@@ -3,7 +3,7 @@ import type { AgentOptions } from 'node:https'
 import { rootCertificates } from 'node:tls'
 import type { EC2, EC2Client, EC2ClientConfig } from '@aws-sdk/client-ec2'
 import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
-import { createProxyAgent } from '../../engine/connection/proxy.ts'
+import { createProxyAgent, proxyAgentFor } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { bundleOf, load } from '../../engine/process/bundle.mjs'
 import { readPastedKeys } from './credentials-file.ts'
@@ -113,8 +113,10 @@ function createClient(region: string, credentials?: Credentials, more: Pick<EC2C
     ...more,
   }
   const create = async (): Promise<EC2Client> => {
-    const [sdk, agent] = await Promise.all([loadSdk(), createProxyAgent({ ...tls, keepAlive: true })])
-    const agents = agent ? { httpAgent: agent, httpsAgent: agent } : { httpsAgent: tls }
+    const [sdk, httpsAgent = tls] = await Promise.all([loadSdk(), createProxyAgent({ ...tls, keepAlive: true })])
+    const endpoint = URL.parse(process.env.AWS_ENDPOINT_URL_EC2 ?? '')
+    const httpAgent = endpoint?.protocol === 'http:' ? await proxyAgentFor(endpoint) : undefined
+    const agents = { httpsAgent, ...(httpAgent && { httpAgent }) }
     return new sdk.EC2Client({ ...options, requestHandler: { connectionTimeout: connectMilliseconds, ...agents } })
   }
   let opened: Promise<EC2Client> | undefined
