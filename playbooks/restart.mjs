@@ -15,6 +15,7 @@ await command('restart', {
   steps: ({ internal, deletePods, play, cluster, roles }, { args }) => [
     internal.needCluster(),
     internal.askToAdopt(),
+    internal.locateHostPaths(),
     deletePods(args.system ?? ''),
     internal.credentials(),
     play('Apply manifests in order', { on: cluster, roles: [roles.manifests] }),

@@ -73,6 +73,8 @@ export class Catalog {
   readonly lab: string
   /** As given by `--inventory`, for the commands in advice. */
   readonly inventory: string | undefined
+  /** Undefined unless this run has looked for the files; workloads then keep the nodes that they have. */
+  readonly fileNodes: Readonly<Record<string, string>> | undefined
   readonly bundles: readonly Bundle[]
   readonly objects: readonly Declared[]
   readonly mistakes: Failure[]
@@ -89,7 +91,8 @@ export class Catalog {
   /** By the workload that they scale. */
   readonly #autoscalers: ReadonlyMap<string | undefined, AnyObject>
 
-  constructor(lab: string, bundles: readonly Bundle[], inventory?: string) {
+  constructor(lab: string, bundles: readonly Bundle[], inventory?: string, fileNodes?: Catalog['fileNodes']) {
+    this.fileNodes = fileNodes
     this.lab = lab
     this.inventory = inventory
     this.bundles = bundles

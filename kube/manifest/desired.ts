@@ -1,4 +1,4 @@
-/** The parts of a desired object that depend on the cluster: generated values, autoscaled replicas, restarts. */
+/** The parts of a desired object that depend on the cluster: generated values, replicas, restarts, the node. */
 import { Late } from '../../engine/resource/late.ts'
 import { kindOf } from '../api/kinds.ts'
 import { type AnyObject, keyOf, refOf, showRef } from '../api/objects.ts'
@@ -6,6 +6,8 @@ import type { ClusterReader } from '../api/reader.ts'
 import { keepRunningBuilds } from './built-images.ts'
 import type { Catalog, ClusterIps, Declared } from './catalog.ts'
 import { hasForeignProvisioner, hasVolumeOf, keepClasses } from './claim-classes.ts'
+import { findFormerServers, runsDatabase } from './databases.ts'
+import { fileNodeOf, staysPut, usesHostPort, withFileNode } from './file-nodes.ts'
 import { findAbandonedFields } from './kubectl-fields.ts'
 import { withField } from './normalize.ts'
 import {
@@ -34,8 +36,10 @@ const storageClassKind = { apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass'
 
 export interface Desired {
   readonly object: AnyObject
-  /** Autoscalers that were removed from the manifests, and would change the replica count before they are pruned. */
-  readonly formerAutoscalers: readonly AnyObject[]
+  /** What to create after the live object has been deleted. */
+  readonly replacement: AnyObject
+  /** Objects that were removed from the manifests, and would disturb this one before they are pruned. */
+  readonly rivals: readonly AnyObject[]
 }
 
 /** Reads the object from the cluster, and returns it with its desired state. */
@@ -54,8 +58,25 @@ export async function readDesired(
   const revised = revisions === '' ? content : withField(content, path, revisions)
   const object = live ? keepClasses(revised, live, name => isServedClass(catalog, name)) : revised
   const raised = raiseToMinReplicas(catalog, object, live)
-  if (raised || !live) return [live, { object: raised ?? object, formerAutoscalers: [] }]
-  return [live, await resolveReplicas(reader, catalog, object, live)]
+  const scaled =
+    raised || !live
+      ? { object: raised ?? object, formerAutoscalers: [] }
+      : await resolveReplicas(reader, catalog, object, live)
+  const node = catalog.fileNodes ? catalog.fileNodes[keyOf(declared.ref)] : fileNodeOf(live)
+  const replacement = withSafeStrategy(withFileNode(scaled.object, node))
+  const rivals = live ? scaled.formerAutoscalers : await findFormerServers(reader, catalog, object)
+  return [live, { object: staysPut(live) ? scaled.object : replacement, replacement, rivals }]
+}
+
+/**
+ * A rolling update starts the new pod while the old one is still there, even with `maxSurge: 0`. Two database servers
+ * would then use the same files, and two pods that are tied to one node would need the same host port.
+ */
+function withSafeStrategy(object: AnyObject): AnyObject {
+  const isExclusive = runsDatabase(object) || (fileNodeOf(object) !== undefined && usesHostPort(object))
+  return kindOf(object) === 'Deployment' && isExclusive
+    ? withField(object, ['spec', 'strategy'], { type: 'Recreate' })
+    : object
 }
 
 /** The lab provisions the claims of its aliases, and of an app's class whose provisioner no lab has. */
@@ -146,13 +167,19 @@ function raiseToMinReplicas(catalog: Catalog, object: AnyObject, live: AnyObject
   return written > 0 && count < minimum ? withField(object, replicas, minimum) : undefined
 }
 
+interface Scaled {
+  readonly object: AnyObject
+  /** They would change the replica count. */
+  readonly formerAutoscalers: readonly AnyObject[]
+}
+
 /** An autoscaler controls the replica count. Once it is removed, the manifest's count applies again. */
 async function resolveReplicas(
   reader: ClusterReader,
   catalog: Catalog,
   object: AnyObject,
   live: AnyObject,
-): Promise<Desired> {
+): Promise<Scaled> {
   const [written, current] = [fieldAt(object, replicas), fieldAt(live, replicas)]
   const ref = refOf(object)
   // Server-side apply would reset `replicas` to 1 if we omitted it while no other field manager owns it.

@@ -187,12 +187,14 @@ export function manifest(
         lastRead && !(lastRead[1] instanceof Late) ? lastRead : await readDesired(on, catalog, declared)
       if (desired instanceof Late) throw new Error(`${desired.what} was asked for before it is known`)
       wasWritten = true
-      if (live && current.is === 'present' && current.state.replace) await deleteAll(on, [live])
-      else if (live) await adoptStaleFields(on, live, desired.object)
+      const replaces = live && current.is === 'present' && current.state.replace
+      const object = replaces ? desired.replacement : desired.object
+      if (replaces) await deleteAll(on, [live])
+      else if (live) await adoptStaleFields(on, live, object)
       await removeConflicts(on, catalog, desired)
-      await write(on, desired.object, place)
+      await write(on, object, place)
       // An apply that removes the last key of a mapping removes the mapping, too, even if the manifest has it.
-      if (live && /:(\{\}|\[\])/.test(JSON.stringify(desired.object))) await write(on, desired.object, place)
+      if (live && /:(\{\}|\[\])/.test(JSON.stringify(object))) await write(on, object, place)
     },
   }
 }
@@ -374,12 +376,8 @@ async function adoptStaleFields(on: ClusterWriter, live: AnyObject, desired: Any
   await on.patch(refOf(live), { metadata: { managedFields: releaseFields(adoptFields(live, paths), abandoned) } })
 }
 
-async function removeConflicts(
-  on: ClusterWriter,
-  catalog: Catalog,
-  { object, formerAutoscalers }: Desired,
-): Promise<void> {
-  await deleteAll(on, formerAutoscalers)
+async function removeConflicts(on: ClusterWriter, catalog: Catalog, { object, rivals }: Desired): Promise<void> {
+  await deleteAll(on, rivals)
   if (kindOf(object) !== 'Service' || nodePortsOf(object).length === 0) return
   const reserved = catalog.ofKind('Service').flatMap(service => nodePortsOf(service.object))
   for (const holder of await findPortHolders(on, object))

@@ -17,6 +17,7 @@ export interface Store {
 /** A volume mount of one container. */
 export interface Mount {
   readonly workload: string
+  readonly container: string
   readonly store: Store
   /** Within the store. */
   readonly subPath: string
@@ -64,7 +65,8 @@ export function mountsOf(workload: AnyObject): readonly Mount[] {
         const isReadOnly = fieldAt(mount, ['readOnly']) === true
         const subPath = resolve('/', ...stringsAt(mount, 'subPath', 'subPathExpr'))
         const path = resolve('/', ...stringsAt(mount, 'mountPath', 'devicePath'))
-        return { workload: showRef(refOf(workload)), store, subPath, path, isShortLived, isReadOnly, isScratch }
+        const user = { workload: showRef(refOf(workload)), container: stringsAt(container, 'name').join() }
+        return { ...user, store, subPath, path, isShortLived, isReadOnly, isScratch }
       })
     }),
   )
@@ -78,7 +80,7 @@ export const isSameStore = (one: Store, other: Store): boolean =>
   (one.name === other.name || templateOf(one.name) === other.name || one.name === templateOf(other.name))
 
 /** hostPath and NFS folders are compared by full path: the volume's path plus the mount's `subPath`. */
-function mountsSameFiles(one: Mount, other: Mount): boolean {
+export function mountsSameFiles(one: Mount, other: Mount): boolean {
   if (one.store.type === 'claim') return isSameStore(one.store, other.store) && one.subPath === other.subPath
   const folderOf = ({ store, subPath }: Mount): string => resolve('/', store.name + subPath)
   return one.store.type === other.store.type && folderOf(one) === folderOf(other)

@@ -1,13 +1,13 @@
 import type { Loss } from '../../engine/report/events.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import { type Pod, refOf } from '../api/objects.ts'
+import { type AnyObject, type KubeObject, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { controllerOf } from '../nodes/data.ts'
 import { findEmptyDirLosses, findTerminatingClaimLosses } from './losses.ts'
+import { storesOf } from './mounts.ts'
 import { fieldAt } from './read/parsed.ts'
-import { valuesAt } from './references.ts'
 
 const limitSeconds = 300
 
@@ -62,14 +62,19 @@ export function podsDeleted(
   }
 }
 
+const hasStoredFiles = (pod: KubeObject): boolean =>
+  storesOf(pod as AnyObject)
+    .values()
+    .some(({ type }) => type !== 'emptyDir')
+
 /**
- * A ReplicaSet replaces a pod that is still terminating, so two database servers would use one claim. With foreground
+ * A ReplicaSet replaces a pod that is still terminating, so two database servers would use one volume. With foreground
  * deletion, the ReplicaSet stays until its pods have ended, and only then does the Deployment recreate it.
  */
 async function deletePod(on: ClusterWriter, pod: Pod): Promise<void> {
   const owner = controllerOf(pod)
   const { namespace = 'default', uid } = pod.metadata
-  if (owner?.kind === 'ReplicaSet' && valuesAt(pod, 'spec.volumes.persistentVolumeClaim').length > 0) {
+  if (owner?.kind === 'ReplicaSet' && hasStoredFiles(pod)) {
     const set = { apiVersion: 'apps/v1', kind: owner.kind, namespace, name: owner.name }
     const deployment = await on.get({ ...set, kind: 'Deployment', name: owner.name.replace(/-\w+$/, '') })
     const [replicas, updated] = ['replicas', 'updatedReplicas'].map(field => fieldAt(deployment, ['status', field]))

@@ -8,6 +8,7 @@ import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { showLocation } from '../nodes/data.ts'
 import type { Catalog } from './catalog.ts'
+import { runsDatabase } from './databases.ts'
 import { claimKind } from './dependents.ts'
 import { findLeftovers, isRecycled, noLeftovers, type PruneOptions } from './leftovers.ts'
 import { pruneLosses } from './losses.ts'
@@ -100,7 +101,9 @@ export async function deleteAll(on: ClusterWriter, objects: readonly AnyObject[]
   await Promise.all(
     objects.map(async object => {
       if (kindOf(object) === 'StatefulSet') await labelClaims(on, object)
-      if (!object.metadata.deletionTimestamp) await on.delete(refOf(object), object.metadata.uid)
+      // In the foreground, the object stays until its server has ended, so that its successor starts only then.
+      const propagation = runsDatabase(object) ? 'Foreground' : 'Background'
+      if (!object.metadata.deletionTimestamp) await on.delete(refOf(object), object.metadata.uid, propagation)
       if (kindOf(object) === 'PersistentVolume' && !isRecycled(object))
         on.notify('info', `The data of PersistentVolume ${object.metadata.name} stays in ${showLocation(object)}`)
     }),

@@ -42,6 +42,7 @@ import { recordUpgrade } from '../steps/sources/parts.ts'
 import { supply } from '../steps/sources/supply.ts'
 import { needUpstream } from '../steps/sources/upstream.ts'
 import { needExportedData } from '../steps/storage/export-move.ts'
+import { locateHostPaths } from '../steps/storage/host-paths.ts'
 import { withdrawClaimsExport } from '../steps/storage/unused-export.ts'
 
 export interface ClusterPlays {
@@ -100,6 +101,7 @@ export const upPhases = (ownRoles: OwnRoles): Phases => ({
     retire(play('Restrict the NFS export to the remaining nodes', { on: 'storage', roles: [nfsServerNarrowed] })),
     removeOldBuilds(),
     credentials(),
+    locateHostPaths(),
   ],
   finish: () => [
     withdrawClaimsExport(),

@@ -31,6 +31,7 @@ import { mixedBuildsFact } from '../../kube/images/mixed-builds.ts'
 import { platformFact } from '../../kube/images/platform.ts'
 import { softwareFact } from '../../kube/lab-versions.ts'
 import { adoptedFact } from '../../kube/manifest/adoption.ts'
+import { fileNodesFact } from '../../kube/manifest/file-nodes.ts'
 import { gatewayCrdsFact } from '../../kube/manifest/gateway/crds.ts'
 import { serviceSubnetFact } from '../../kube/nodes/service-subnet.ts'
 import { uploadRemovalFact } from '../../kube/registry/builds.ts'
@@ -80,6 +81,7 @@ const labFacts = [
   etcdRestoredFact,
   healthOnlyFact,
   adoptedFact,
+  fileNodesFact,
   gatewayCrdsFact,
   softwareFact,
   loadedImagesFact,

@@ -54,6 +54,7 @@ const updateApp = ({ play, parallel, roles, registry, cluster, internal }, watch
   internal.credentials(),
   internal.askToAdopt(),
   internal.prepareAppVolumes(),
+  internal.locateHostPaths(),
   play('Apply manifests in order', { on: cluster, roles: [roles.manifests] }),
   watches ? [internal.nameBuiltImages(), internal.removeOldBuilds()] : [],
 ]

@@ -11,6 +11,7 @@ import { builtNamesFact } from '../../kube/images/built-names.ts'
 import { adoptedFact } from '../../kube/manifest/adoption.ts'
 import { withNamingTime } from '../../kube/manifest/built-images.ts'
 import { type Bundle, Catalog, type ClusterIps, type Document } from '../../kube/manifest/catalog.ts'
+import { fileNodesFact } from '../../kube/manifest/file-nodes.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
 import type { PruneOptions } from '../../kube/manifest/leftovers.ts'
 import { ownerOf } from '../../kube/manifest/ownership.ts'
@@ -133,6 +134,7 @@ function readCatalog(
     view.lab.name,
     reassignProbeNodePorts([...folderBundles, ...systemBundles], portsOfApps),
     view.asked.inventory,
+    view.lab.fact(fileNodesFact).value,
   )
 }
 

@@ -2,6 +2,7 @@
 import type { Pod } from '../../api/objects.ts'
 import type { ClusterReader } from '../../api/reader.ts'
 import { podState } from '../../api/readiness.ts'
+import { fileNodeOf } from '../file-nodes.ts'
 import { explainCrash } from './crash-causes.ts'
 import { type Cause, creationOf, type Evidence, findCrash, type Nodes, readEvidence } from './evidence.ts'
 import { explainProbe } from './probe-causes.ts'
@@ -9,7 +10,19 @@ import { explainStart } from './start-causes.ts'
 
 /** Undefined if the pod works, or is starting without any fault. */
 export const findCause = (evidence: Evidence): Cause | undefined =>
-  evidence.crash ? explainCrash(evidence, evidence.crash) : (explainStart(evidence) ?? explainProbe(evidence))
+  evidence.crash
+    ? explainCrash(evidence, evidence.crash)
+    : (nameFileNode(evidence.pod, explainStart(evidence)) ?? explainProbe(evidence))
+
+/** The scheduler blames a node selector, which the user has not written. */
+function nameFileNode(pod: Pod, cause: Cause | undefined): Cause | undefined {
+  const node = fileNodeOf(pod)
+  const { reason, message = '' } = podState(pod)
+  if (!cause || !node || reason !== 'Unschedulable' || /volume/i.test(message)) return cause
+  const text = `it waits for ${node}, which has the files of its hostPath: ${message}`
+  if (cause.needsCapacity) return { ...cause, text, next: `Lower the requests of the pods on ${node}, or enlarge it.` }
+  return { ...cause, text, next: `Start ${node} if it is stopped, and let it take pods: kubectl uncordon ${node}` }
+}
 
 /** By the pod's state alone, which does not show a volume that cannot be mounted. */
 export const isFaulty = (pod: Pod, now: number): boolean =>

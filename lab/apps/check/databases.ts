@@ -154,11 +154,4 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       cause: { kind: 'database-replicas', replicas: replicasOf(object) },
       severity: 'warning',
     }
-  else if (!/"Recreate"|"maxSurge":"?0/.test(JSON.stringify(valuesAt(object, 'spec.strategy'))))
-    yield {
-      declared,
-      path: ['spec', 'strategy'],
-      cause: { kind: 'database-surge' },
-      severity: 'warning',
-    }
 }

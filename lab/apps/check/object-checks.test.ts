@@ -90,6 +90,7 @@ const onNode = (name: string) =>
       required: { nodeSelectorTerms: [{ matchExpressions: [{ key: hostnameLabel, operator: 'In', values: [name] }] }] },
     },
   })
+const onAnyWorker = { affinity: { nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [] } } }
 const hostPath = { hostPath: { path: '/data' } }
 const mounts = (path: string, pod = {}) =>
   deployment('web', {
@@ -130,7 +131,11 @@ const kafka = (pod = {}) => [
 ]
 const api = [deployment('api'), service('api')]
 const redisWithClaim = (mountPath: string) => [
-  deployment('db', { pod: { volumes }, container: { image: 'redis', volumeMounts: [{ name: 'data', mountPath }] } }),
+  deployment('db', {
+    spec: { replicas: 2 },
+    pod: { volumes },
+    container: { image: 'redis', volumeMounts: [{ name: 'data', mountPath }] },
+  }),
   claim('data'),
   onNode('a'),
 ]
@@ -322,21 +327,16 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
   ],
   [
     'finds an empty folder',
+    [withPod({ volumes, ...onAnyWorker }), claim('data'), volume(hostPath)],
     [withPod({ volumes }), claim('data'), volume(hostPath)],
-    [withPod({ volumes, nodeName: 'a' }), claim('data'), volume(hostPath)],
   ],
-  ['keeps data in a hostPath', [mounts('/data')], [mounts('/var/log')]],
+  ['keeps data in a hostPath', [mounts('/data', onAnyWorker)], [mounts('/var/log', onAnyWorker)]],
   ['the files of your machine', [mounts('/Users/ana/sql', { nodeName: 'a' })], [mounts('/data', { nodeName: 'a' })]],
   ['since version 18', postgres('postgres'), postgres('postgres:17-alpine')],
   [
     '`image: postgres:17`',
     postgres('postgres:18'),
     postgres('postgres:18', recreate, [{ name: 'PGDATA', value: '/a' }]),
-  ],
-  [
-    'a second database server',
-    postgres('postgres:16', {}),
-    postgres('postgres:16', { strategy: { rollingUpdate: { maxSurge: 0 } } }),
   ],
   ['2 database servers', postgres('postgres:16', { replicas: 2 }), postgres('ana/web', { replicas: 2 })],
   [
@@ -376,7 +376,7 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
   ['may not pass on SIGTERM', [redis('redis-server\n')], [redis('exec redis-server\n')]],
   ['exactly there', [mongo('/data')], [mongo('/data/db/')]],
   ['without a volume at /data/db', [withContainer({ image: 'mongo:7' })], [withContainer({ image: 'redis:7' })]],
-  ['during an update', redisWithClaim('/data'), redisWithClaim('/backup')],
+  ['on the files of one claim', redisWithClaim('/data'), redisWithClaim('/backup')],
   ['`omit: [Note, Memo]`', [note('a.test', 'a'), objectOf('a.test/v1', 'Memo', 'b')], []],
   [
     'Move PIN above URL.',
@@ -430,7 +430,7 @@ const classes: readonly (readonly [string, Objects, Objects])[] = [
   ['a ServiceAccount', [withPod({ serviceAccountName: 'web' })], [withPod({ serviceAccountName: 'web' }, 0)]],
   ['a selector', [web, service('web-svc')], [web, service('web'), service('old')]],
   ['a claim', [withPod({ volumes }), claim('data')], [claim('data')]],
-  ['PostgreSQL', postgres('postgres:18'), postgres('postgres:16', {})],
+  ['PostgreSQL', postgres('postgres:18'), postgres('postgres:16', { replicas: 2 })],
 ]
 
 test.each(classes)('the class of a finding about %s', (_, fatal, doubtful) => {

@@ -88,7 +88,7 @@ export function lint(
       ...findUnmatchedSelectors(catalog, objects),
     ]),
     ...findUnschedulable(catalog, objects, nodes),
-    ...findVolumeProblems(catalog, objects, nodes),
+    ...findVolumeProblems(catalog, objects, nodes, isApp),
     ...findDatabaseProblems(catalog, objects),
     ...findGatewayProblems(catalog, objects),
     ...findHostClashes(catalog, objects),

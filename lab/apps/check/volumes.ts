@@ -3,6 +3,7 @@
 import { errorIf } from '../../../engine/errors.ts'
 import { type AnyObject, keyOf } from '../../../kube/api/objects.ts'
 import { type Catalog, type Declared, indexBy } from '../../../kube/manifest/catalog.ts'
+import { hasOwnPlacement } from '../../../kube/manifest/file-nodes.ts'
 import { type FieldPath, fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import {
   claimFields,
@@ -27,10 +28,20 @@ const claimRef = ({ ref: { namespace = 'default' } }: Declared, name: string) =>
   name,
 })
 
+/** `claim` is the object itself, or a claim template of a StatefulSet. */
+export const claimNameOf = ({ ref }: Declared, claim: Field, ordinal: number): string =>
+  claim.path.length > 0 ? `${stringsAt(claim.value, 'metadata.name')}-${ref.name}-${ordinal}` : ref.name
+
+export const fitsClaim = (volume: AnyObject, claim: Field, name: string): boolean =>
+  satisfies(volume, fieldAt(claim.value, ['spec'])) &&
+  matches(fieldAt(claim.value, ['spec', 'selector']), volume.metadata.labels ?? {}) &&
+  stringsAt(volume, 'spec.claimRef.name').every(reserved => reserved === name)
+
 export function findVolumeProblems(
   catalog: Catalog,
   objects: readonly Declared[],
   nodes: readonly PlannedNode[],
+  isApp: (declared: Declared) => boolean,
 ): readonly Finding[] {
   const free = new Set(
     catalog.ofKind('PersistentVolume').toSorted((one, other) => capacityOf(one.object) - capacityOf(other.object)),
@@ -52,19 +63,11 @@ export function findVolumeProblems(
 
   /** Binds the claim, or each replica's claim, to the smallest volume that fits. */
   function bind(declared: Declared, claim: Field): readonly Finding[] {
-    const spec = fieldAt(claim.value, ['spec'])
     const isTemplate = claim.path.length > 0
     const findings: Finding[] = []
     for (let ordinal = 0; ordinal < replicasOf(declared.object); ordinal++) {
-      const name = isTemplate
-        ? `${stringsAt(claim.value, 'metadata.name')}-${declared.ref.name}-${ordinal}`
-        : declared.ref.name
-      const volume = [...free].find(
-        ({ object }) =>
-          satisfies(object, spec) &&
-          matches(fieldAt(spec, ['selector']), object.metadata.labels ?? {}) &&
-          stringsAt(object, 'spec.claimRef.name').every(reserved => reserved === name),
-      )
+      const name = claimNameOf(declared, claim, ordinal)
+      const volume = [...free].find(({ object }) => fitsClaim(object, claim, name))
       const [user] = isTemplate ? [declared] : (users.get(keyOf(declared.ref)) ?? [])
       if (!volume) {
         const unbound = findUnbound(declared, claim, name, dynamicClasses, catalog)
@@ -77,7 +80,11 @@ export function findVolumeProblems(
     return findings
   }
 
-  return objects.flatMap(declared => [
+  // `up` keeps the other pods of an app on the node that has their files.
+  const isSolved = ({ cause, subject }: Finding): boolean =>
+    cause.kind === 'unpinned-host-path' && subject !== undefined && isApp(subject) && !hasOwnPlacement(subject.object)
+
+  const found = objects.flatMap(declared => [
     ...claimFields(declared.object).flatMap(claim => bind(declared, claim)),
     ...listDataFolders(declared.object).flatMap(({ path }) => findUnpinnedHostPath(declared, path, declared, nodes)),
     ...findHomeFolders(declared),
@@ -85,6 +92,7 @@ export function findVolumeProblems(
       findCloudDisk(catalog, declared, path, declared),
     ),
   ])
+  return found.filter(finding => !isSolved(finding))
 }
 
 function findUnbound(
