@@ -75,6 +75,14 @@ async function runFragments(
   return parse(result.stdout, result.stderr)
 }
 
+const maxMebibytes = 15
+
+/** Lets a user's script fail with a clear message if its output would not fit into a response. */
+export const withSizeLimit = (script: string): string => `andamio_value=$(\n${script}\n); andamio_status=$?
+[ \${#andamio_value} -le ${maxMebibytes * 2 ** 20} ] ||
+  { echo 'its output is longer than ${maxMebibytes} MiB; fetchFile copies a file of any size' >&2; exit 1; }
+printf %s "$andamio_value"; exit "$andamio_status"`
+
 const isTimeout = (error: unknown): boolean =>
   (error as { failure?: { code?: string } }).failure?.code === 'command-timeout'
 

@@ -1,3 +1,4 @@
+import { withSizeLimit } from '../resource/host-query.ts'
 import { type Eventual, known, Late } from '../resource/late.ts'
 import { present, type Ref, type Resource } from '../resource/resource.ts'
 import { compare } from './content.ts'
@@ -21,6 +22,7 @@ export function assertion({ id, script, expect, next, after = [] }: AssertionOpt
     id,
     after,
     probe: { of: 'host', keys: [], script: () => script, parse: output => present(output) },
+    probeFor: () => ({ of: 'host', keys: [], script: () => withSizeLimit(script), parse: present }),
     diff(current) {
       const holds = known(expect) === (current.is === 'present' ? current.state : null)
       return compare({ holds: expect instanceof Late ? expect.map(() => true) : true }, { holds })

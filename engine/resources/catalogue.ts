@@ -1,3 +1,6 @@
+import { Late } from '../resource/late.ts'
+import { type Purpose, withPipefail } from '../shell/pipefail.ts'
+import { Secret } from '../shell/secret.ts'
 import { didYouMean } from '../suggest.ts'
 import { withCallSite } from './call-site.ts'
 import type { FirewallRule } from './firewall-rules.ts'
@@ -31,6 +34,22 @@ interface Spec {
   readonly options: Readonly<Record<string, Kind>>
   /** Required options for which the function itself has no clear error. */
   readonly required: readonly string[]
+}
+
+/**
+ * The options that are scripts, and what each is for. The function of an `action` applies the rule for pipes itself,
+ * because it also keeps the text as the user wrote it.
+ */
+export const scriptOptions: { readonly [N in Name]?: { readonly [Option in Options<N, 0 | 1>]?: Purpose } } = {
+  assertion: { script: 'value' },
+  command: { run: 'action', done: 'condition', get: 'value' },
+  cronJob: { run: 'action' },
+  editFile: { validate: 'condition' },
+  file: { validate: 'condition' },
+  read: { script: 'value' },
+  readFrom: { script: 'value' },
+  systemdUnit: { validate: 'condition' },
+  waitFor: { script: 'condition' },
 }
 
 /** The type requires every option of the function, so that a new one cannot be forgotten here. */
@@ -267,10 +286,28 @@ function withValidation(name: string, make: Factory): Factory {
     // `paths.map(directoryAbsent)` passes an index and the list.
     const isIndex = typeof given === 'number' && Array.isArray(args[argumentIndex + 1])
     if (!isIndex) checkOptions(name, given === undefined ? {} : given, options, required)
-    const result = 'preserve' in options ? make(fromUser(given)) : make(...args)
+    const completed = withCheckedPipes(name, 'preserve' in options ? fromUser(given) : given)
+    const result = make(...(completed === given ? args : args.with(argumentIndex, completed)))
     refuseIgnoredOptions(name, args)
     return result
   }
+}
+
+function withCheckedPipes(name: string, given: unknown): unknown {
+  const purposes: Readonly<Record<string, Purpose>> | undefined = scriptOptions[name as Name]
+  if (!purposes) return given
+  const entries = Object.entries(given as object).map(([option, value]) => {
+    const purpose = purposes[option]
+    return [option, purpose && purpose !== 'action' ? checkPipes(value, purpose) : value]
+  })
+  return Object.fromEntries(entries)
+}
+
+function checkPipes(script: unknown, purpose: Purpose): unknown {
+  if (script instanceof Late) return script.map(value => checkPipes(value, purpose))
+  if (script instanceof Secret) return new Secret(withPipefail(script.reveal(), purpose), { mixed: true })
+  if (script instanceof Uint8Array) return withPipefail(Buffer.from(script).toString(), purpose)
+  return typeof script === 'string' ? withPipefail(script, purpose) : script
 }
 
 function checkOptions(name: string, given: unknown, options: Spec['options'], required: readonly string[] = []): void {

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { AndamioError } from '../errors.ts'
 import type { Change } from '../report/events.ts'
 import type { HostWriter } from '../resource/host.ts'
+import { withSizeLimit } from '../resource/host-query.ts'
 import { type Eventual, known, Late } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { type Answer, absent, type Declarer, everyRun, present, type Ref, type Resource } from '../resource/resource.ts'
@@ -195,7 +196,7 @@ function guardByValue(options: Common, get: string, want: Eventual<string | numb
   return recordAttempts(options, {
     key: `guard\0${options.id}`,
     // After a failure, the output is dropped: it may be a secret.
-    script: () => `answer=$(\n${guardScriptOf(options, get)}\n) || exit`,
+    script: () => `answer=$(\n${withSizeLimit(guardScriptOf(options, get))}\n) || exit`,
     // A late value may turn out to be a secret.
     parse: output => (known(want) === undefined ? absent : present(comparable(output))),
     diff: current => compare({ value: desired }, current.is === 'present' ? { value: current.state } : {}),
@@ -351,7 +352,7 @@ function definitionOf({ run, user, cwd, env = {}, stdin = '' }: Common): string 
 
 /** The lab's own scripts are written for plain sh. */
 const scriptOf = (options: Common, { site }: Behaviour): string =>
-  withOutputPipe(inContext(options, site ? withPipefail(options.run) : options.run))
+  withOutputPipe(inContext(options, site ? withPipefail(options.run, 'action') : options.run))
 
 /** Adds the user, the directory and the public variables. Exits 1 if the user or the directory does not exist yet. */
 function inContext({ user, cwd, env = {} }: Common, script: string): string {

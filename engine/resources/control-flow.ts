@@ -1,5 +1,6 @@
 /** Resources that decide which other resources apply: by a value on the host, or by a failure. */
 import { AndamioError } from '../errors.ts'
+import { withSizeLimit } from '../resource/host-query.ts'
 import { type AnyResource, flatResources, present, type Resource, type ResourceList } from '../resource/resource.ts'
 import { flatRefs, type Refs } from '../resource/stamp.ts'
 import { asUser } from '../shell/as-user.ts'
@@ -58,13 +59,6 @@ export function read(
     apply: neverApplied,
   }
 }
-
-const maxMebibytes = 15
-
-const withSizeLimit = (script: string): string => `andamio_value=$(\n${script}\n); andamio_status=$?
-[ \${#andamio_value} -le ${maxMebibytes * 2 ** 20} ] ||
-  { echo 'its output is longer than ${maxMebibytes} MiB; fetchFile copies a file of any size' >&2; exit 1; }
-printf %s "$andamio_value"; exit "$andamio_status"`
 
 /** Returns the resources that a read's callback declares. `outputs` are the values passed to that callback. */
 export function resourcesWithin(

@@ -13,7 +13,7 @@ export interface WaitForOptions {
   readonly id: string
   /**
    * Read-only fragment that exits 0 if the condition holds. Any failure means "not yet", except a missing program
-   * (status 127, which a pipe or `!` hides). Its output is shown as the current state.
+   * (status 127, which `!` or `| grep -q` hides). Its output is shown as the current state.
    */
   readonly script: Content
   /** Environment variables. Secrets appear in no command line or log. */

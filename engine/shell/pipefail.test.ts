@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest'
 import { withPipefail } from './pipefail.ts'
 
 describe.each(['sh', 'bash'])('in %s', shell => {
-  function run(script: string) {
-    const { status, stdout } = spawnSync(shell, ['-euc', script], { encoding: 'utf8', input: 'input\n' })
+  function run(script: string, options = '-eu') {
+    const { status, stdout } = spawnSync(shell, [options, '-c', script], { encoding: 'utf8', input: 'input\n' })
     return { status, stdout }
   }
 
@@ -23,7 +23,7 @@ describe.each(['sh', 'bash'])('in %s', shell => {
     ['echo é | cat; case a in (a|b) false | cat ;; esac', 1],
   ])('%j fails', (script, status) => {
     expect(run(`${script}\n:`).status).toBe(0)
-    expect(run(withPipefail(`${script}\n:`)).status).toBe(status)
+    expect(run(withPipefail(`${script}\n:`, 'action')).status).toBe(status)
   })
 
   test.each([
@@ -48,6 +48,40 @@ describe.each(['sh', 'bash'])('in %s', shell => {
     'false | cat & wait $!',
     'echo a | | cat',
   ])('%j keeps its meaning', script => {
-    expect(run(withPipefail(script))).toEqual(run(script))
+    for (const purpose of ['action', 'value'] as const) expect(run(withPipefail(script, purpose))).toEqual(run(script))
+  })
+
+  test.each([
+    'false | sort; echo end',
+    'echo "peers: $(false | sort)"',
+    'for name in a b; do cat "/missing/$name" | sort; done; echo end',
+    'peers=$(false | sort) && echo "$peers"; exit 0',
+    'grep a /missing | sort',
+  ])('a value is not taken from %j', script => {
+    expect(run(script, '+e').status).toBe(0)
+    expect(run(withPipefail(script, 'value'), '+e').status).not.toBe(0)
+  })
+
+  test.each([
+    'grep none | wc -l',
+    'echo a | grep b; echo $?',
+    '{ cat /missing || true; } | wc -l',
+    'peers=$(false | sort) || peers=; echo "$peers"',
+    'echo a | cat; exit 3',
+  ])('%j keeps its value', script => {
+    expect(run(withPipefail(script, 'value'), '+e')).toEqual(run(script, '+e'))
+  })
+
+  test('a search that finds nothing fails only an action', () => {
+    const statuses = (['action', 'condition'] as const).map(purpose => run(withPipefail('grep x | cat', purpose)).status)
+    expect(statuses).toEqual([1, 0])
+  })
+})
+
+test("head may cut a program off beside bash's own pipefail", () => {
+  const script = withPipefail('yes | head -1', 'action')
+  expect(spawnSync('bash', ['-eo', 'pipefail', '-c', script], { encoding: 'utf8' })).toMatchObject({
+    status: 0,
+    stdout: 'y\n',
   })
 })

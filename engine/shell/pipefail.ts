@@ -1,32 +1,53 @@
 /**
- * `pipefail` for dash, which lacks it in Debian 12. bash's option would change the dialect, and fail `yes | head`.
- * So each program of a pipe reports its status to one more program, whose status is then that of the pipe.
+ * The rule for every script of a user: it fails when a program in one of its pipes fails. dash lacks `pipefail` in
+ * Debian 12, and bash's option fails `yes | head`. So each program of a pipe reports its status to one more program,
+ * whose status is then that of the pipe.
  */
 import { forEachChild, type Pipeline, parse, type SyntaxNode } from 'unbash'
 import { quote } from './quote.ts'
 import { raw, sh } from './sh.ts'
 
 /**
- * Returns `script` such that a pipe fails if any of its programs does, unless that was cut off by its reader. A pipe
- * that is a condition, or runs in the background, stays as it is. So does a script with a syntax error, for sh to report.
+ * What a script is for. In a `condition` or a `value`, a search that finds nothing has not failed. A `value` also fails
+ * if it goes on after a failed pipe, because its output would be incomplete.
  */
-export function withPipefail(script: string): string {
-  const tree = parse(script)
-  const pipes = tree.errors?.length ? [] : findPipes(tree)
+export type Purpose = 'action' | 'condition' | 'value'
+
+/**
+ * Returns `script` such that a pipe fails if any of its programs does, unless that was cut off by its reader. A pipe
+ * that is a condition, or runs in the background, stays as it is. So does a script with a syntax error, for sh to
+ * report, and one that reads bash's `PIPESTATUS`.
+ */
+export function withPipefail(script: string, purpose: Purpose): string {
+  const tree = script.includes('|') && !script.includes('PIPESTATUS') ? parse(script) : undefined
+  const pipes = tree && !tree.errors?.length ? findPipes(tree) : []
   if (pipes.length === 0) return script
-  const [reports = 7, output = 6] = [7, 6, 5, 4, 3, 8].filter(fd => !new RegExp(`${fd}[<>]|[<>]&${fd}`).test(script))
-  const insertions = pipes.flatMap(pipe => instrument(pipe, reports, output)).sort(([a], [b]) => a - b)
+  const isFree = (fd: number) => !new RegExp(`${fd}[<>]|[<>]&${fd}`).test(script)
+  const [reports = 7, output = 6, failures = 5] = [7, 6, 5, 4, 3, 8].filter(isFree)
+  const fds = { reports, output, failures }
+  const insertions = pipes.flatMap(pipe => instrument(pipe, purpose, fds)).sort(([a], [b]) => a - b)
   const parts = insertions.map(([at, text], index) => script.slice(insertions[index - 1]?.[0] ?? 0, at) + text)
-  return `${functions(reports)}\n${parts.join('')}${script.slice(insertions.at(-1)?.[0])}`
+  const body = parts.join('') + script.slice(insertions.at(-1)?.[0])
+  return `${functions(reports)}\n${purpose === 'value' ? failAtEnd(body, fds) : body}`
 }
 
-function findPipes(node: SyntaxNode): readonly Pipeline[] {
+/** File descriptors that the script does not use. */
+type Descriptors = Readonly<Record<'reports' | 'output' | 'failures', number>>
+
+interface Pipe extends Pick<Pipeline, 'commands'> {
+  /** The script has a fallback for it, after `||`. */
+  readonly isHandled: boolean
+}
+
+function findPipes(node: SyntaxNode, isHandled = false): readonly Pipe[] {
   // Backquotes and here-documents have other rules for quoting.
   if (node.type === 'HereDoc' || (node.type === 'CommandExpansion' && node.text.startsWith('`'))) return []
   if ((node.type === 'Statement' && node.background) || (node.type === 'Pipeline' && isCondition(node))) return []
-  const pipes = node.type === 'Pipeline' && node.commands.length > 1 ? [node] : []
+  const pipes: Pipe[] = node.type === 'Pipeline' && node.commands.length > 1 ? [{ commands: node.commands, isHandled }] : []
+  const hasFallback = (child: SyntaxNode) =>
+    node.type === 'AndOr' && node.operators.includes('||', node.commands.indexOf(child as Pipeline))
   forEachChild(node, child => {
-    if (!('clause' in node && child === node.clause)) pipes.push(...findPipes(child))
+    if (!('clause' in node && child === node.clause)) pipes.push(...findPipes(child, isHandled || hasFallback(child)))
   })
   return pipes
 }
@@ -40,23 +61,32 @@ function isGrepWith(option: RegExp, node: SyntaxNode | undefined): boolean {
 }
 
 const isCondition = ({ prefixes, commands }: Pipeline): boolean =>
-  prefixes.length > 0 || isGrepWith(/^-[a-zA-Z]*q|^--(quiet|silent)$/, commands.at(-1))
+  prefixes.some(({ type }) => type === 'Negation') || isGrepWith(/^-[a-zA-Z]*q|^--(quiet|silent)$/, commands.at(-1))
 
 /** Programs such as curl and Python do not die of SIGPIPE when these have read enough, but exit with an error. */
 const stopsReading = (node: SyntaxNode): boolean =>
   /(^|\/)head$/.test(wordsOf(node)[0] ?? '') || isGrepWith(/^-[a-zA-Z]*m|^--max-count/, node)
 
+/** These exit 1 to say that nothing matches, or that their inputs differ. */
+const answersByStatus = (node: SyntaxNode): boolean => /(^|\/)([efpz]?grep|pidof|diff|cmp)$/.test(wordsOf(node)[0] ?? '')
+
 /** Returns texts to insert, each with its position. */
-function instrument({ commands }: Pipeline, reports: number, output: number): readonly (readonly [number, string])[] {
+function instrument(
+  { commands, isHandled }: Pipe,
+  purpose: Purpose,
+  { reports, output, failures }: Descriptors,
+): readonly (readonly [number, string])[] {
+  const judge = `andamio_judge ${commands.length}${purpose === 'value' && !isHandled ? ` tell >&${failures}` : ''}`
   return commands.flatMap((command, index) => {
     const name = /^[\w./-]+$/.exec(wordsOf(command)[0] ?? '')?.[0] ?? `part ${index + 1}`
-    const report = `${index + 1} ${stopsReading(command) ? 'stops' : 'reads'} ${name}`
-    const start = `${index === 0 ? '{ { ' : ''}( andamio_watch ${quote(report)} && :; ( `
+    const allowed = purpose !== 'action' && answersByStatus(command) ? 1 : 0
+    const report = `${index + 1} ${stopsReading(command) ? 'stops' : 'reads'} ${allowed} ${name}`
+    const start = `${index === 0 ? '{ ( andamio_begin && :; ' : ''}( andamio_watch ${quote(report)} && :; ( `
     const close = `${reports}>&- ${output}>&-`
     const end =
       index < commands.length - 1
         ? ` ) ${close} )`
-        : ` ) >&${output} ${close} ); } ${reports}>&1 | andamio_judge ${commands.length}; } ${output}>&1`
+        : ` ) >&${output} ${close} ) ) ${reports}>&1 | ${judge}; } ${output}>&1`
     return [
       [command.pos, start],
       [command.end, end],
@@ -64,19 +94,30 @@ function instrument({ commands }: Pipeline, reports: number, output: number): re
   })
 }
 
+/** Fails after `script` if a judge has told of a failure, even within `$(...)`. */
+const failAtEnd = (script: string, { output, failures }: Descriptors): string => `{ andamio_failures=$(
+exec ${failures}>&1 >&${output} ${output}>&-
+${script}
+); } ${output}>&1
+andamio_status=$?; [ $andamio_status = 0 ] || exit $andamio_status
+[ -z "$andamio_failures" ]`
+
 /**
  * A watching shell keeps its pipes open until it has reported, so a reader's report precedes that of a writer which it
- * has cut off. `andamio_watch` leaves `$?` as it was.
+ * has cut off. `andamio_begin` keeps the shell's own `pipefail` from judging too. Both leave `$?` as it was.
  */
-const functions = (reports: number): string => sh`andamio_watch() {
+const functions = (reports: number): string => sh`andamio_begin() {
+  set -- $?; trap 'exit 0' EXIT; return "$1"
+}
+andamio_watch() {
   set -- $? "$1"; trap "echo \$? $2 >&${raw(String(reports))}" EXIT; return "$1"
 }
 andamio_judge() {
   last=1 failed=0 stopped=0
-  while IFS=' ' read -r status position reading name; do
+  while IFS=' ' read -r status position reading allowed name; do
     if [ "$position" = "$1" ]; then last=$status
-    elif [ "$status" != 0 ] && [ "$status" != 141 ] && [ "$position" -gt "$stopped" ]; then
-      failed=$status; echo "In a pipe, $name ended with status $status." >&2
+    elif [ "$status" -gt "$allowed" ] && [ "$status" != 141 ] && [ "$position" -gt "$stopped" ]; then
+      failed=$status; echo "In a pipe, $name ended with status $status." >&2; [ -z "\${2-}" ] || echo "$status"
     fi
     if [ "$reading" = stops ] && [ "$position" -gt "$stopped" ]; then stopped=$position; fi
   done

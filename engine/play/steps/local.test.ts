@@ -38,6 +38,12 @@ test('a check runs nothing, and calls the roles after it unknown', async () => {
   expect(readdirSync(cwd)).toEqual(['src'])
 })
 
+test('a pipe fails if one of its programs does, unless head has cut that off', async () => {
+  const exitOf = async (work: Parameters<typeof local>[2]) => (await run([local('Pipe', { always: true }, work)])).exit
+  expect(await exitOf($ => $`yes | head -1`)).toBe(0)
+  expect(await exitOf($ => $`false | sort`)).not.toBe(0)
+})
+
 test('runs again only after its sources have changed, or its result is gone', async () => {
   const outcomes = async (check = false) => (await run([build(), upload()], { check })).outcomes
   expect([await outcomes(), await outcomes(), await outcomes(true)]).toEqual(['changed changed', 'ok ok', 'ok ok'])

@@ -1,4 +1,5 @@
 /** A step that runs commands on this machine with zx, such as a build. It is a resource, so check mode never runs it. */
+import { type SpawnOptions, spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
@@ -8,6 +9,7 @@ import { AndamioError } from '../../errors.ts'
 import type { Failure } from '../../report/events.ts'
 import { everyRun, onOperator, present, type Resource } from '../../resource/resource.ts'
 import { compare, sha256 } from '../../resources/content.ts'
+import { withPipefail } from '../../shell/pipefail.ts'
 import { refusePlaceholders } from '../../shell/placeholder.ts'
 import { Secret } from '../../shell/secret.ts'
 import { sh } from '../../shell/sh.ts'
@@ -324,6 +326,8 @@ async function shellFor(
     cwd: pathIn(options),
     env: { ...process.env, ...variablesOf(options) },
     timeout: (options.timeoutSeconds ?? defaultTimeoutSeconds) * 1000,
+    spawn: ((script: string, args: readonly string[], settings: SpawnOptions) =>
+      spawn(withPipefail(script, 'action'), args, settings)) as typeof spawn,
     quote(word) {
       refusePlaceholders(word)
       return quote(word)

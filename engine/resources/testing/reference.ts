@@ -60,6 +60,19 @@ ${functions.map(renderFunction).join('\n\n')}
 `
 }
 
+/** Every parameter and option of the catalogue's functions, as the reference shows it. */
+export function listOptions(): readonly (Option & { readonly of: string })[] {
+  return renderReference()
+    .split('\n## ')
+    .slice(1)
+    .flatMap(entry => {
+      const [of = '', signature = ''] = entry.split('\n')
+      const parameters = signature.matchAll(/(\w+)\??: ([^,)]+)()/g)
+      const options = entry.replaceAll('\\|', '|').matchAll(/^\| `(\w+)\??`[^|]* \| `(.*?)` \| (.*)\|$/gm)
+      return [...parameters, ...options].map(([, name = '', type = '', comment = '']) => ({ of, name, type, comment }))
+    })
+}
+
 function parseDeclarations(source: string): readonly Declaration[] {
   return (parseAst(source, { lang: 'ts' }).body as unknown as readonly Node[]).flatMap(statement => {
     const declared = statement.declaration ?? statement

@@ -11,6 +11,7 @@ import { defaultTimeoutSeconds, localStep } from '../../../engine/play/steps/loc
 import { describeResult } from '../../../engine/play/steps/local-record.ts'
 import { type ProgramResult, runProgram } from '../../../engine/process/run.ts'
 import { duration } from '../../../engine/report/text.ts'
+import { withPipefail } from '../../../engine/shell/pipefail.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { showPath } from '../../../kube/manifest/read/parsed.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
@@ -94,7 +95,7 @@ async function execute(command: Prebuild, run: Run, timeoutSeconds: number): Pro
   run.emit({ type: 'wait', host: sharedTarget, what: firstLine(script), limitSeconds: timeoutSeconds, seconds: 0 })
   const before = creates.every(path => existsSync(path)) && (await describeResult(creates))
   const chunks: Buffer[] = []
-  const result = await runProgram('bash', ['-e', '-o', 'pipefail', '-c', script], {
+  const result = await runProgram('bash', ['-e', '-o', 'pipefail', '-c', withPipefail(script, 'action')], {
     cwd,
     ownGroup: true,
     signal: run.signal,
