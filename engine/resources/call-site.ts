@@ -68,7 +68,9 @@ export function textsWithUndefined<T>(declare: () => T): Declared<T> {
   }
 }
 
-const isResource = (value: unknown): value is AnyResource => typeof (value as AnyResource | null)?.diff === 'function'
+/** Asks with `in` first, because a role's variables refuse to be read by a name that they lack. */
+const isResource = (value: unknown): value is AnyResource =>
+  'diff' in Object(value) && typeof (value as AnyResource).diff === 'function'
 
 /** Options that appear only in messages, and never reach a host. */
 const labels = new Set(['id', 'next', 'reason'])

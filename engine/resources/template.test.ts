@@ -1,12 +1,14 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { expect, test } from 'vitest'
-import { Late } from '../resource/late.ts'
+import { expect, expectTypeOf, test } from 'vitest'
+import { type RoleView, resolveVars } from '../play/roles/role.ts'
+import { type Eventual, Late } from '../resource/late.ts'
 import { redact } from '../shell/redact.ts'
 import { Secret } from '../shell/secret.ts'
 import { writeFolder } from '../testing/scratch.ts'
-import { render, template } from './template.ts'
+import { resources } from './catalogue.ts'
+import { render, template, text } from './template.ts'
 
 test('variables are printed unescaped, and lines keep their ends', () => {
   const text = 'a: <%= a %>\n<% for (const one of list) { -%>\n- <%= one %>\n<% } -%>\nend\n'
@@ -39,6 +41,29 @@ test('a secret in the data, also a late one, makes the text a secret', () => {
   expect(text instanceof Secret && text.reveal()).toBe('token abc')
   const late = render('<%= token %>', { token: new Late('token', () => new Secret('abc')) })
   expect(late instanceof Late && late.value).toBeInstanceOf(Secret)
+})
+
+test.each([
+  ['port 25', false],
+  ['<% if (relay.password) { %>auth yes<% } %>', false],
+  ['<%= btoa(relay.password) %>', true],
+  ['<%= relay.password[0] %>', true],
+  ['<%= relay.password.length %>', true],
+  ["<%= relay.password.split(':')[1].trim() %>", true],
+  ['<%= JSON.stringify(it) %>', true],
+])('%s depends on its secret: %s', (source, isSecret) => {
+  expect(render(source, { relay: { password: new Secret('xy:hunter2') } }) instanceof Secret).toBe(isSecret)
+})
+
+test("a template takes the role's variables as they are", () => {
+  const vars = resolveVars({ vars: { port: 8080 } }, {}, {} as RoleView)
+  expect(resources.render('port <%= port %>', vars)).toBe('port 8080')
+})
+
+test('text has the type of its parts', () => {
+  expectTypeOf(text`${1} ${'a'}`).toEqualTypeOf<string>()
+  expectTypeOf(text`${new Late('a', () => 'a')}`).toEqualTypeOf<Eventual<string>>()
+  expectTypeOf(text`${1} ${new Secret('a')}`).toEqualTypeOf<Eventual<string | Secret>>()
 })
 
 test('of a text with a secret, only the secret is masked in later output', () => {

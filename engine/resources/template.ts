@@ -1,10 +1,10 @@
-import { readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Eta } from 'eta'
 import { AndamioError } from '../errors.ts'
 import { type Eventual, Late } from '../resource/late.ts'
 import { Secret } from '../shell/secret.ts'
+import { readText } from '../state/text-file.ts'
 import { addRoleWarning } from './call-site.ts'
 import type { Content } from './content.ts'
 
@@ -29,11 +29,11 @@ function print(value: unknown): string {
 
 /**
  * Renders the file at `path`, e.g. `template(new URL('./config.toml', import.meta.url), { pauseImage })`. The result is
- * late if `data` has a late value, and a secret if it has one. Throws `template-invalid`.
+ * late if `data` has a late value, and a secret if it depends on one. Throws `template-invalid`.
  */
 export function template(path: URL | string, data: TemplateData): Content {
   const name = path instanceof URL ? fileURLToPath(path) : path
-  return render(readFileSync(name, 'utf8'), data, name)
+  return render(readText(name), data, name)
 }
 
 /** Like `template`, but for a text. `name` is for errors. */
@@ -53,20 +53,32 @@ export function render(source: string, data: TemplateData, name = 'template'): C
  * A template tag that joins text, secrets and late values: text`password=${secret}`. The result is late if a part is
  * late, and a secret if a part is one.
  */
-export function text(
-  strings: TemplateStringsArray,
-  ...parts: readonly Eventual<string | number | boolean | Secret>[]
-): Eventual<string | Secret> {
-  return combine(parts, plain => String.raw({ raw: strings }, ...plain.map(print)))
+export function text<Parts extends readonly TextPart[]>(strings: TemplateStringsArray, ...parts: Parts): Text<Parts> {
+  return combine(parts, plain => String.raw({ raw: strings }, ...plain.map(print))) as Text<Parts>
 }
 
-/** Calls `join` with the data in plain text, once all of it is known. */
+type Plain = string | number | boolean
+type TextPart = Eventual<Plain | Secret>
+type Text<Parts extends readonly TextPart[]> = Parts[number] extends Plain
+  ? string
+  : Parts[number] extends Eventual<Plain>
+    ? Eventual<string>
+    : Eventual<string | Secret>
+
+/** Calls `join` with the data in plain text, once all of it is known. The result is a secret if it depends on one. */
 export function combine<D extends object>(data: D, join: (plain: D) => string): Eventual<string | Secret> {
   const lateValues = lateValuesIn(data)
   const make = (): string | Secret => {
-    const { plain, secret } = reveal(data)
-    const joined = join(plain as D)
-    return secret ? new Secret(joined, { mixed: true }) : joined
+    let hasSecret = false
+    const joined = join(
+      unwrap(data, secret => {
+        hasSecret = true
+        return secret.reveal()
+      }),
+    )
+    return hasSecret && dependsOnSecrets(joined, () => join(unwrap(data, decoyFor)))
+      ? new Secret(joined, { mixed: true })
+      : joined
   }
   if (lateValues.length === 0) return make()
   const what = [...new Set(lateValues.map(late => late.what))].join(', ')
@@ -78,20 +90,29 @@ function lateValuesIn(value: unknown): readonly Late<unknown>[] {
   return value !== null && typeof value === 'object' ? Object.values(value).flatMap(lateValuesIn) : []
 }
 
-/** Returns the data with its late values and secrets in plain text, and whether it had a secret. */
-function reveal(data: object): { plain: unknown; secret: boolean } {
-  let secret = false
+/** Returns the data with its late values in plain text, and with `textOf` each secret. */
+function unwrap<D>(data: D, textOf: (secret: Secret) => string): D {
   const walk = (value: unknown): unknown => {
     if (value instanceof Late) return walk(value.now())
-    if (value instanceof Secret) {
-      secret = true
-      return value.reveal()
-    }
+    if (value instanceof Secret) return textOf(value)
     if (Array.isArray(value)) return value.map(walk)
     if (value === null || typeof value !== 'object') return value
     return Object.fromEntries(Object.entries(value).map(([key, part]) => [key, walk(part)]))
   }
-  return { plain: walk(data), secret }
+  return walk(data) as D
+}
+
+/** Differs from the secret in its length, and in each character. */
+const decoyFor = (secret: Secret): string =>
+  `${secret.reveal().replace(/./gs, char => (/x/i.test(char) ? 'y' : 'x'))}xy`
+
+/** A search of the text for the secret would miss one that a template has encoded or cut. */
+function dependsOnSecrets(joined: string, joinWithDecoys: () => string): boolean {
+  try {
+    return joinWithDecoys() !== joined
+  } catch {
+    return true
+  }
 }
 
 function renderNow(text: string, data: object, name: string): string {
