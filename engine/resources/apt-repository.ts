@@ -15,6 +15,7 @@ import {
   type WillChange,
 } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
+import { decodeText } from '../state/text-file.ts'
 import { aptUpdate, fetchLists } from './apt-get.ts'
 import { findConflictingOption, readSourceEntries, type SourceEntry, signersOf, sourcesScript } from './apt-sources.ts'
 import { compare, removal, sha256 } from './content.ts'
@@ -229,7 +230,7 @@ function findExpiredKey(name: string, keyring: string | undefined): Failure | un
 
 /** Returns the key after checking its pinned fingerprint. */
 function keyOf({ name, key }: AptRepositoryOptions): Eventual<string> {
-  const content = 'content' in key ? key.content : readFileSync(key.file, 'utf8')
+  const content = 'content' in key ? key.content : decodeText(readFileSync(key.file))
   return combineEventuals(`key of ${name}`, [content, key.fingerprint], ([keyring = '', pinned = '']) =>
     checkedKey(name, keyring, pinned),
   )

@@ -18,7 +18,7 @@ export interface CronJobOptions {
   /** As in crontab(5), in the host's time zone: `30 2 * * mon-fri`, `@daily`, `@reboot`. */
   readonly schedule: string
   /** One line of POSIX sh, as typed in a shell: `%` needs no backslash. cron logs it, so it cannot be a secret. */
-  readonly run: Eventual<string | Secret>
+  readonly run: Eventual<string>
   /** Default `root`. */
   readonly user?: string
   /** Variables of the command, or of cron, such as `MAILTO`. On Debian, `PATH` is only `/usr/bin:/bin` by default. */

@@ -1,6 +1,5 @@
-import { randomBytes } from 'node:crypto'
 import { createWriteStream } from 'node:fs'
-import { mkdir, rename, rm } from 'node:fs/promises'
+import { mkdir } from 'node:fs/promises'
 import { basename, dirname, join, resolve, sep } from 'node:path'
 import { finished } from 'node:stream/promises'
 import { fileURLToPath } from 'node:url'
@@ -8,6 +7,7 @@ import { hashOfFile } from '../archive/hash-of-file.ts'
 import type { HostWriter } from '../resource/host.ts'
 import { type Answer, absent, onOperator, present, type Resource, unknown } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
+import { fillFileAtomically } from '../state/atomic.ts'
 import { expandHome } from '../state/home.ts'
 import { checkPath } from './names.ts'
 import { findMissingPrerequisite, mayWriteTo, whyUnpredictable } from './prerequisites.ts'
@@ -89,14 +89,10 @@ async function hashFile(path: string): Promise<Answer<string>> {
 
 async function receive(on: HostWriter, from: string, path: string): Promise<void> {
   await mkdir(dirname(path), { recursive: true, mode: 0o700 })
-  const temporary = join(dirname(path), `.andamio-${randomBytes(6).toString('hex')}`)
-  const stdout = createWriteStream(temporary, { flags: 'wx', mode: 0o600 })
-  const received = on.run(sh`cat -- ${from}`, { what: `fetch ${from}`, timeoutSeconds, stdout })
-  const results = await Promise.allSettled([finished(stdout), received.finally(() => stdout.end())])
-  try {
+  await fillFileAtomically(path, async partial => {
+    const stdout = createWriteStream(partial, { flags: 'wx', mode: 0o600 })
+    const received = on.run(sh`cat -- ${from}`, { what: `fetch ${from}`, timeoutSeconds, stdout })
+    const results = await Promise.allSettled([finished(stdout), received.finally(() => stdout.end())])
     for (const result of results) if (result.status === 'rejected') throw result.reason
-    await rename(temporary, path)
-  } finally {
-    await rm(temporary, { force: true })
-  }
+  })
 }

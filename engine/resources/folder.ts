@@ -2,7 +2,6 @@ import { lstatSync, readdirSync, readlinkSync, statSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { bytesOf, type UploadSource } from '../connection/connection.ts'
-import { keepHeapSmall } from '../process/heap.mjs'
 import type { Resource } from '../resource/resource.ts'
 import { hashedBytesPerSecond, recordInputSize } from '../resource/stamp.ts'
 import { type DirectoryOptions, directoryOf, symlink } from './directory.ts'
@@ -112,7 +111,6 @@ function copyFolder(options: FolderOptions, isExcluded: (remotePath: string) => 
     const source = readLocalFile(localPath)
     bytes += source.size
     recordInputSize(path, source.size)
-    if (++filesRead === manyFiles) keepHeapSmall()
     const declared = { ...shared, path, ...(fileMode !== undefined && { mode: fileMode }) }
     const isPrivate = source.isPrivate || isInPrivateFolder
     const make = (adapted: typeof declared): Copy => {
@@ -193,10 +191,6 @@ const copyLink = (path: string, target: string): Copy => ({
   ...symlink({ path, target }),
   puts: current => (current.is === 'absent' && !hasObstacle(path, current) ? { path, target } : undefined),
 })
-
-/** With this many files, memory use peaks before the run would switch to a small heap. */
-const manyFiles = 500
-let filesRead = 0
 
 class FolderFile implements FilePart {
   readonly source: UploadSource

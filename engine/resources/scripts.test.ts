@@ -29,7 +29,8 @@ const trials: Readonly<Record<string, (script: string) => Promise<boolean>>> = {
     await runAsPredicted(root(), r.cronJob({ name: 'trial', schedule: '@daily', run }))
     return runJob('trial').then(Boolean, () => false)
   },
-  'editFile.validate': validate => succeeds(r.editFile({ path: fresh(), create: true, edits: [{ line: 'a' }], validate })),
+  'editFile.validate': validate =>
+    succeeds(r.editFile({ path: fresh(), create: true, edits: [{ line: 'a' }], validate })),
   'file.validate': validate => succeeds(r.file({ path: fresh(), content: '', validate })),
   'read.script': script => succeeds(r.read({ id: 'a', script }, () => [])),
   async 'readFrom.script'(script) {

@@ -73,7 +73,9 @@ describe.each(['sh', 'bash'])('in %s', shell => {
   })
 
   test('a search that finds nothing fails only an action', () => {
-    const statuses = (['action', 'condition'] as const).map(purpose => run(withPipefail('grep x | cat', purpose)).status)
+    const statuses = (['action', 'condition'] as const).map(
+      purpose => run(withPipefail('grep x | cat', purpose)).status,
+    )
     expect(statuses).toEqual([1, 0])
   })
 })

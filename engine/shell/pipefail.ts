@@ -43,7 +43,8 @@ function findPipes(node: SyntaxNode, isHandled = false): readonly Pipe[] {
   // Backquotes and here-documents have other rules for quoting.
   if (node.type === 'HereDoc' || (node.type === 'CommandExpansion' && node.text.startsWith('`'))) return []
   if ((node.type === 'Statement' && node.background) || (node.type === 'Pipeline' && isCondition(node))) return []
-  const pipes: Pipe[] = node.type === 'Pipeline' && node.commands.length > 1 ? [{ commands: node.commands, isHandled }] : []
+  const pipes: Pipe[] =
+    node.type === 'Pipeline' && node.commands.length > 1 ? [{ commands: node.commands, isHandled }] : []
   const hasFallback = (child: SyntaxNode) =>
     node.type === 'AndOr' && node.operators.includes('||', node.commands.indexOf(child as Pipeline))
   forEachChild(node, child => {
@@ -68,7 +69,8 @@ const stopsReading = (node: SyntaxNode): boolean =>
   /(^|\/)head$/.test(wordsOf(node)[0] ?? '') || isGrepWith(/^-[a-zA-Z]*m|^--max-count/, node)
 
 /** These exit 1 to say that nothing matches, or that their inputs differ. */
-const answersByStatus = (node: SyntaxNode): boolean => /(^|\/)([efpz]?grep|pidof|diff|cmp)$/.test(wordsOf(node)[0] ?? '')
+const answersByStatus = (node: SyntaxNode): boolean =>
+  /(^|\/)([efpz]?grep|pidof|diff|cmp)$/.test(wordsOf(node)[0] ?? '')
 
 /** Returns texts to insert, each with its position. */
 function instrument(

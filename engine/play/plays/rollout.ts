@@ -1,11 +1,11 @@
 /** The batches of a play. A host that an earlier run has left drained goes before any other host is changed. */
 import pLimit from 'p-limit'
-import { exitCode, usageError } from '../../errors.ts'
+import { exitCode } from '../../errors.ts'
 import type { Serial } from '../../inventory/lab.ts'
 import { formatNameRanges } from '../../report/text.ts'
 import { probeResources } from '../../resource/probe-runner.ts'
 import { type AnyResource, isCondition } from '../../resource/resource.ts'
-import { isYes, promptUser } from '../consent/prompt.ts'
+import { requireConsent } from '../consent/consent.ts'
 import { RunStopped } from '../ending/stop.ts'
 import type { AnyRole } from '../roles/role.ts'
 import type { Run } from '../run/run.ts'
@@ -137,18 +137,20 @@ export class Rollout {
   }
 }
 
-/** Leaving out a broken host is the way to update the others, so a script is only warned. */
+/** Leaving out a broken host is the way to update the others, so only a drain of the last host needs consent. */
 async function confirmExcess(run: Run, excluded: readonly string[], members: number): Promise<void> {
   const isLast = members - excluded.length === 1
   const result = isLast ? 'the last host' : 'more hosts than serial allows'
   const text = `Still drained, and outside --limit: ${formatNameRanges(excluded)}. So this run drains ${result}.`
-  const mustAsk = isLast && process.stdin.isTTY && !run.options.yes
-  if (mustAsk && !isYes(await promptUser(`${text}\nContinue? (yes/no) `, run.signal)))
-    throw usageError({
-      code: 'not-confirmed',
-      message: 'Not confirmed, so the last host was not drained',
-      next: 'Run the command without --limit: drained hosts then go first.',
-    })
+  if (isLast)
+    await requireConsent(
+      run,
+      { about: 'loss', text },
+      {
+        message: 'Not confirmed, so the last host was not drained',
+        next: 'Run the command without --limit: drained hosts then go first.',
+      },
+    )
   run.ending.remind(text)
 }
 
