@@ -40,7 +40,7 @@ interface Spec {
  * The options that are scripts, and what each is for. The function of an `action` applies the rule for pipes itself,
  * because it also keeps the text as the user wrote it.
  */
-export const scriptOptions: { readonly [N in Name]?: { readonly [Option in Options<N, 0 | 1>]?: Purpose } } = {
+export const scriptOptions: { readonly [N in Name]?: Readonly<Record<string, Purpose>> } = {
   assertion: { script: 'value' },
   command: { run: 'action', done: 'condition', get: 'value' },
   cronJob: { run: 'action' },
@@ -294,7 +294,7 @@ function withValidation(name: string, make: Factory): Factory {
 }
 
 function withCheckedPipes(name: string, given: unknown): unknown {
-  const purposes: Readonly<Record<string, Purpose>> | undefined = scriptOptions[name as Name]
+  const purposes = scriptOptions[name as Name]
   if (!purposes) return given
   const entries = Object.entries(given as object).map(([option, value]) => {
     const purpose = purposes[option]
