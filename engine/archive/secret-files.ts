@@ -45,7 +45,7 @@ export function isSecretFile(path: string, content: Buffer | undefined): boolean
   if (isInPackage(path) || text?.trim() === '') return false
   if (text !== undefined && (privateKey.test(text) || loginText.test(text))) return true
   if (isExample(path)) return false
-  if (envName.test(name) || secretPath.test(path)) return true
+  if (isEnvFile(path) || secretPath.test(path)) return true
   if (text === undefined) return false
   return (
     (keyName.test(name) && !isPublic(text)) ||
@@ -64,11 +64,18 @@ export function hasSecretContent(path: string, content: Buffer | undefined): boo
   return !isExample(path) && (text === undefined || (text.trim() !== '' && !isPublic(text)))
 }
 
+/** For a choice in which a doubt costs nothing, such as that between private and public storage. A name is enough. */
+export const maybeSecretFile = (path: string, content: Buffer | undefined): boolean =>
+  /\.(env|key|pem|p12|jks)\b|secret|passw|credential|token|key\.json|service.?account|\bid_[a-z]/i.test(path) ||
+  isSecretFile(path, content)
+
 /** The `.git` folder that a path lies in. Its history and its remotes' URLs may hold any secret. */
 export const findGitFolder = (path: string): string | undefined =>
   isInPackage(path) ? undefined : /^(.*?\/\.git)\//.exec(path)?.[1]
 
 export const isInPackage = (path: string): boolean => packageFolder.test(path)
+
+export const isEnvFile = (path: string): boolean => envName.test(basename(path))
 
 export const isExample = (path: string): boolean => exampleName.test(basename(path))
 

@@ -23,6 +23,7 @@ import {
   storesOf,
 } from './mounts.ts'
 import { hasSuppliedValues, holdsData, isLabelledByUs, isMadeByKubernetes, ownerLabelOf, ownerOf } from './ownership.ts'
+import { isPasswordKey, passwordsIn } from './passwords.ts'
 import { fieldAt } from './read/parsed.ts'
 import { isClaimOf, stringsAt } from './references.ts'
 
@@ -238,25 +239,6 @@ function passwordLosses(live: AnyObject, next: AnyObject, changes: readonly Diff
     lossOf(`the old value of ${keys.join(', ')} in ${show(live)}`, 'which a database or encrypted data may still need'),
   ]
 }
-
-/** `DB_PASS`, `PGPASSWORD`, `secretKeyBase`; but not `BYPASS_CACHE`, `PASSWORD_FILE`, or a key that can be issued again. */
-export function isPasswordKey(key: string): boolean {
-  const words = key.replace(/([a-z])([A-Z])/g, '$1_$2').toLowerCase()
-  if (/^tls\.key$|[_.-](url|uri|file|path|dir|name|id|length|prefix|enabled)$/.test(words)) return false
-  return words
-    .split(/[^a-z]+/)
-    .some(word =>
-      /^keys?$|(?<!by|com)pass$|passw|passphrase|pwd|secrets?$|(api|app|access|master|secret|private|encryption)key/.test(
-        word,
-      ),
-    )
-}
-
-/** Extracts the passwords of `postgres://ana:PASSWORD@db` and of `Server=db;Password=PASSWORD`. */
-export const passwordsIn = (text: string): readonly string[] =>
-  [...text.matchAll(/:\/\/[^\s:/@]*:([^\s/]+)@|(?:password|pwd)=([^\s;&]+)/gi)].flatMap(
-    ([, url, pair]) => url ?? pair ?? [],
-  )
 
 async function findScaleLosses(reader: ClusterReader, set: AnyObject): Promise<readonly HostLoss[]> {
   const end = Number(fieldAt(set, ['spec', 'ordinals', 'start']) ?? 0) + replicasOf(set)

@@ -1,6 +1,7 @@
 /** Finds the files from which a project's authors create the Secrets and ConfigMaps that its manifests lack. */
 import { existsSync } from 'node:fs'
 import { basename, dirname, resolve } from 'node:path'
+import { isEnvFile, isExample } from '../../../engine/archive/secret-files.ts'
 import type { AppEntry, DataEntry } from '../../../engine/inventory/app-entry.ts'
 import type { AnyObject, ObjectRef } from '../../../kube/api/objects.ts'
 import { listReferences, stringsAt } from '../../../kube/manifest/references.ts'
@@ -56,9 +57,7 @@ function findCreateCommand(root: string, files: readonly string[], { kind, name 
 
 function findEnvFile(files: readonly string[], keys: readonly string[]): DataEntry | undefined {
   const envFile = files
-    .filter(
-      file => /^\.env\.|\.env$/.test(basename(file)) && !/example|sample|template|dist|test/i.test(basename(file)),
-    )
+    .filter(file => isEnvFile(file) && !isExample(file) && !/test/i.test(basename(file)))
     .filter(file => keys.length > 0 && hasKeys(file, keys))
   return envFile.length === 1 ? { envFile } : undefined
 }

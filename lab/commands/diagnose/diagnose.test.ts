@@ -72,22 +72,28 @@ it("has the names of pods' variables, but not their values, wherever they are re
     { name: 'ROOT_PASSWORD', value: 'password' },
     { name: 'API_KEY', valueFrom: { secretKeyRef: { name: 'shop-keys', key: 'api' } } },
   ]
-  const spec = { initContainers: [{ env }], containers: [{ env, args: ['--password=mark-in-an-option'] }] }
+  const args = ['--password=mark-in-an-option', '--requirepass', 'mark-after it', '--api-key', 'k1', '--port', '6379']
+  const livenessProbe = {
+    exec: { command: ['sh', '-c', 'redis-cli -a mark-of-a-probe ping'] },
+    httpGet: { httpHeaders: [{ name: 'Authorization', value: 'Basic mark-in-a-header' }] },
+  }
+  const spec = { initContainers: [{ env }], containers: [{ env, args, livenessProbe }] }
   const annotations = { 'kubectl.kubernetes.io/last-applied-configuration': JSON.stringify({ spec }) }
   const pod = { metadata: { name: 'web', annotations }, spec, status: { containerStatuses: [{ name: 'web' }] } }
   // As Go prints a core/v1 EnvVar: String() in k8s.io/api/core/v1/generated.pb.go.
   const described = 'Env:[]EnvVar{EnvVar{Name:LICENCE,Value:mark-of-a-setting,ValueFrom:nil,},}'
   const reader = {
     list: async ({ kind }: { kind: string }) => (kind === 'Pod' ? [pod] : []),
-    logs: async () => `login with mark-of-a-password or mark-in-a-url failed\n${described}`,
+    logs: async () =>
+      `login with mark-of-a-password or mark-in-a-url failed\n${described} Args:[--token mark-of-a-deleted-pod]`,
   }
   const { run } = labOf({ cp: 'running' })
   await diagnose(file).perform(
     partialRun({ ...run, hosts: { found: run.hosts.found, api: async () => present({ reader }) } }),
   )
   const archive = gunzipSync(await readFile(file)).toString()
-  expect(archive.match(/mark-[\w-]+/g)).toBeNull()
-  for (const kept of ['"DB_PASSWORD"', '"LICENCE"', '"shop-keys"', 'login with *** or *** failed'])
+  expect(archive.match(/mark-[\w-]+|"k1"/g)).toBeNull()
+  for (const kept of ['"DB_PASSWORD"', '"LICENCE"', '"shop-keys"', '"6379"', 'login with *** or *** failed'])
     expect(archive).toContain(kept)
 })
 

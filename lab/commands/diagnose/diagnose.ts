@@ -12,7 +12,7 @@ import { redact, sanitizeForLog } from '../../../engine/shell/redact.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
-import { isPasswordKey, passwordsIn } from '../../../kube/manifest/losses.ts'
+import { maskPasswordsIn, secretsInCommand, secretsOf } from '../../../kube/manifest/passwords.ts'
 import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 
 /** Read-only commands to run on every host, keyed by their output file. */
@@ -82,7 +82,7 @@ export interface Diagnostics {
   readonly parts: readonly Part[]
   /** Why nothing was collected here; `parts` then contains only the reason. */
   readonly why?: string
-  /** Found in pods' variables. A log or a command line may repeat them. */
+  /** Found in pods' variables and commands. A log or a command line may repeat them. */
   readonly passwords?: readonly string[]
 }
 
@@ -159,7 +159,7 @@ async function gatherCluster(run: Run): Promise<Diagnostics> {
     const states = kinds.map(
       ({ kind }, at): Part => ({
         path: `cluster/${kind.toLowerCase()}s.json`,
-        content: JSON.stringify(lists[at], maskVariables, 2),
+        content: JSON.stringify(lists[at], maskSpec, 2),
       }),
     )
     const logs = await Promise.all(pods.flatMap(pod => logsOf(reader, pod)))
@@ -187,21 +187,37 @@ function logsOf(reader: ClusterReader, { metadata, status }: Pod): Promise<Part>
 }
 
 /** A replacer for JSON.stringify. A copy of the manifest, such as kubectl's annotation, is masked as a whole. */
-function maskVariables(key: string, value: unknown): unknown {
-  if (key === 'env' && Array.isArray(value))
+function maskSpec(key: string, value: unknown): unknown {
+  if ((key === 'env' || key === 'httpHeaders') && Array.isArray(value))
     return value.map(entry => (entry.value ? { ...entry, value: '***' } : entry))
-  return typeof value === 'string' && /"env"\s*:|^[ -]*env:/m.test(value) ? '***' : value
+  if (typeof value === 'string')
+    return /"(env|args|command)"\s*:|^[ -]*(env|args|command):/m.test(value) ? '***' : value
+  const secrets = secretsInCommand(commandOf(value))
+  if (secrets.length === 0) return value
+  // Here, because `redact` leaves short values alone.
+  const mask = (word: string) => secrets.reduce((masked, secret) => masked.replaceAll(secret, '***'), word)
+  const { command, args } = value as Record<string, readonly string[] | undefined>
+  return { ...(value as object), command: command?.map(mask), args: args?.map(mask) }
 }
 
+/** Of a container, a probe or a hook. */
+const commandOf = (holder: unknown): readonly string[] => stringsAt(holder, 'command', 'args')
+
+const execFields = ['livenessProbe', 'readinessProbe', 'startupProbe', 'lifecycle.postStart', 'lifecycle.preStop']
+
 function listPasswords(pod: Pod): readonly string[] {
-  const variables = ['containers', 'initContainers', 'ephemeralContainers'].flatMap(list =>
-    valuesAt(pod, `spec.${list}.env`),
+  const containers = ['containers', 'initContainers', 'ephemeralContainers'].flatMap(list =>
+    valuesAt(pod, `spec.${list}`),
   )
-  return variables.flatMap(variable => {
-    const [name = '', value = ''] = stringsAt(variable, 'name', 'value')
-    const isSecret = (isPasswordKey(name) || /token$/i.test(name)) && !/^(true|false)$/i.test(value)
-    return isSecret ? value : passwordsIn(value)
-  })
+  return containers.flatMap(container => [
+    ...valuesAt(container, 'env').flatMap(variable => {
+      const [name = '', value = ''] = stringsAt(variable, 'name', 'value')
+      return secretsOf(name, value)
+    }),
+    ...[container, ...execFields.flatMap(field => valuesAt(container, `${field}.exec`))]
+      .map(commandOf)
+      .flatMap(secretsInCommand),
+  ])
 }
 
 /**
@@ -209,9 +225,7 @@ function listPasswords(pod: Pod): readonly string[] {
  * fails to start, private keys, bootstrap tokens and bearer tokens.
  */
 function maskSecrets(text: string, passwords: readonly string[]): string {
-  const masked = sanitizeForLog(text)
-    .replace(/(:\/\/[^\s:/@"]*:)[^\s/"]+@/g, '$1***@')
-    .replace(/((?:password|pwd)=)[^\s;&"\\]+/gi, '$1***')
+  const masked = maskPasswordsIn(sanitizeForLog(text))
     .replace(/(EnvVar\{Name:[^,]*,Value:).+?(,ValueFrom:)/g, '$1***$2')
     .replace(/-----BEGIN [A-Z ]*PRIVATE KEY-----[\s\S]*?-----END [A-Z ]*PRIVATE KEY-----/g, '***')
     .replace(/\b[a-z0-9]{6}\.[a-z0-9]{16}\b/g, '***')

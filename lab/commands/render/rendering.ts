@@ -1,5 +1,6 @@
 /** The objects of `up`, without what only andamio or this lab's nodes can make sense of. */
 import { isIPv4 } from 'node:net'
+import { maybeSecretFile } from '../../../engine/archive/secret-files.ts'
 import { Late } from '../../../engine/resource/late.ts'
 import { kindOf } from '../../../kube/api/kinds.ts'
 import { type AnyObject, keyOf, type ObjectRef, refOf } from '../../../kube/api/objects.ts'
@@ -123,7 +124,8 @@ function makePortable(written: AnyObject, { ref, bundle }: Declared, clusterIps:
 }
 
 /** Charts put the hash of a Secret on its pods, and a hash lets its reader test guesses of a password. */
-const isDroppedKey = (key: string): boolean => /^andamio\.dev\/|^checksum\/.*(secret|password|credential)/i.test(key)
+const isDroppedKey = (key: string): boolean =>
+  key.startsWith('andamio.dev/') || (key.startsWith('checksum/') && maybeSecretFile(key, undefined))
 
 function withoutOwnMarks(object: AnyObject): AnyObject {
   const paths = [[], podTemplatePath(object) ?? []].flatMap(root =>
