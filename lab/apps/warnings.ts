@@ -8,7 +8,7 @@ export interface WarningFacts {
   /** From the reader of manifests, which systems share. */
   'manifest-note': Texts<'place' | 'message'>
   'env-line-without-value': Texts<'place'>
-  'env-unexpanded': Texts<'place' | 'variable'>
+  'env-unset': Texts<'place' | 'variable'>
   'unmatched-omit': Texts<'pattern'> & Lists<'known'>
   'unmatched-replace': Texts<'text'>
   'unmatched-image': Texts<'key'> & Lists<'known'>

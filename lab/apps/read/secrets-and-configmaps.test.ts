@@ -89,9 +89,9 @@ test.each(['secrets', 'configMaps'])('a password of %s that is replaced is a los
   expect(JSON.stringify([changes, losses])).not.toMatch(/old1|new1/)
 })
 
-test('a value that Compose would expand gets a warning', async () => {
+test('a reference to an unset variable gets a warning', async () => {
   const { warnings } = await read(fromEnv, { '.env': 'A=$USER\nB=pa$$word\nC="\\$x"\nD=\'$x\'\nE=5$' })
-  expect(warnings).toEqual([expect.stringContaining('value of A'), expect.stringContaining('value of B')])
+  expect(warnings).toEqual([expect.stringContaining('value of A')])
 })
 
 test('passwords are masked in logs, and ordinary words are not', async () => {

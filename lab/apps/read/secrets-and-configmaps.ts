@@ -13,10 +13,12 @@ import { isFolder } from '../../../kube/images/context.ts'
 import { convertScript } from '../../../kube/images/windows-scripts.ts'
 import { withField } from '../../../kube/manifest/normalize.ts'
 import { suppliedAnnotation } from '../../../kube/manifest/ownership.ts'
+import { isSecretName } from '../../../kube/manifest/passwords.ts'
 import { withFileErrors } from '../../../kube/manifest/read/files.ts'
 import { isMapping, type ParsedObject, showPath, toParseFailure } from '../../../kube/manifest/read/parsed.ts'
 import { hasInvalidName } from '../../../kube/manifest/read/schema.ts'
 import { listReferences } from '../../../kube/manifest/references.ts'
+import type { Warning } from '../warnings.ts'
 import { findExample, readEnvFile } from './env-file.ts'
 import type { Findings } from './project.ts'
 
@@ -65,7 +67,7 @@ export async function addSecretsAndConfigMaps(
     for (const [name, source] of Object.entries(entry[field] ?? {})) {
       const [kind, place] = [kinds[field], `${findings.place}.${field}.${name}`]
       const blank = { apiVersion: 'v1', kind, metadata: { name } }
-      const data = await readData(blank, source, resolve, { ...findings, place }).catch(error => {
+      const data = await readData(blank, source, entry.folder, resolve, { ...findings, place }).catch(error => {
         findings.mistakes.push(...toParseFailure(error).mistakes)
       })
       if (!data) continue
@@ -131,7 +133,7 @@ const commonWord =
 function maskInLogs(data: ReadonlyMap<string, Buffer>, publicText: string): void {
   for (const [key, bytes] of data) {
     const value = bytes.toString().trim()
-    const minLength = /pass|pwd|secret|token|key/i.test(key) ? 6 : 16
+    const minLength = isSecretName(key) ? 6 : 16
     const isPublic = publicText.includes(value) || commonWord.test(value)
     if (value.length >= minLength && isUtf8(bytes) && !isPublic) new Secret(value).reveal()
   }
@@ -163,6 +165,7 @@ export const listSuppliedFiles = ({ secrets = {}, configMaps = {} }: AppEntry, r
 async function readData(
   object: AnyObject,
   source: DataEntry,
+  folder: string | undefined,
   resolve: Resolve,
   { place, warnings }: Findings,
 ): Promise<ReadonlyMap<string, Buffer>> {
@@ -188,10 +191,12 @@ async function readData(
         `A ${kind} cannot hold it: put it into the image or a volume.`,
       )
   }
-  const data = new Map<string, Buffer>()
-  for (const path of source.envFile ?? [])
-    for (const [key, value] of Object.entries(readEnvFile(resolve(path), warning => warnings.push(warning))))
-      data.set(key, Buffer.from(value))
+  let variables = {}
+  for (const path of source.envFile ?? []) {
+    const scope = { folder, earlier: variables, warn: (warning: Warning) => warnings.push(warning) }
+    variables = { ...variables, ...readEnvFile(resolve(path), scope) }
+  }
+  const data = new Map(Object.entries<string>(variables).map(([key, value]) => [key, Buffer.from(value) as Buffer]))
   for (const [key, path] of listKeys(source, resolve)) {
     const [file, name] = splitAgePath(path)
     if (data.has(key)) throw invalid(`Two sources have the key ${key}`, 'Choose the keys with `files: { KEY: PATH }`.')

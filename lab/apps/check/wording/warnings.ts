@@ -13,8 +13,8 @@ function describeSign(sign: SignOfOwnImage): string {
 const wordings: { readonly [Kind in keyof WarningFacts]: (warning: Warning<Kind>) => string } = {
   'manifest-note': ({ place, message }) => `${place}: ${message}`,
   'env-line-without-value': ({ place }) => `${place}: this line has no value, and is skipped. Write NAME=value`,
-  'env-unexpanded': ({ place, variable }) =>
-    `${place}: variables in the value of ${variable} are not expanded. Write their values, or use single quotes`,
+  'env-unset': ({ place, variable }) =>
+    `${place}: the value of ${variable} refers to a variable that no env file sets before it. Set that variable, or use single quotes for a literal $`,
   'unmatched-omit': ({ pattern, known }) =>
     `\`omit\` names ${pattern}, which matches no object; ${didYouMean(pattern, known, 'the app has')}`,
   'unmatched-replace': ({ text }) =>

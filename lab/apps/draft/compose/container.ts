@@ -67,22 +67,13 @@ function convertVariables(scope: ServiceContext): { env: readonly EnvVar[]; envN
   }
 }
 
-/** Returns the name of the file's Secret, and warns of values that would not work. `keys` are those in use. */
+/** Returns the name of the file's Secret, and warns of missing values. `keys` are those in use. */
 function supplyEnvFile(scope: ServiceContext, file: string, keys?: readonly string[]): string {
-  const values = existsSync(file) ? readEnvFile(file) : undefined
-  const warnOf = (isWrong: (value: string | undefined) => boolean, describe: (list: string) => string) => {
-    const wrong = (keys ?? Object.keys(values ?? {})).filter(key => isWrong(values?.[key]))
-    if (wrong.length > 0) scope.warn(describe(`${wrong.join(', ')} in ${showPath(file)}`))
-  }
+  const values = existsSync(file) ? readEnvFile(file, { folder: scope.root }) : undefined
   if (!values && !keys) scope.warn(`create ${showPath(file)}${mentionExample(file)}`)
-  warnOf(
-    value => value === undefined,
-    list => `set ${list}${mentionExample(file)}; a value may be empty`,
-  )
-  warnOf(
-    (value = '') => [...value.matchAll(/\$(\{)?(\w+)/g)].some(([, brace, name = '']) => brace || values?.[name]),
-    list => `use literal values for ${list}: variables in an env file are not expanded`,
-  )
+  const unset = keys?.filter(key => values?.[key] === undefined) ?? []
+  if (unset.length > 0)
+    scope.warn(`set ${unset.join(', ')} in ${showPath(file)}${mentionExample(file)}; a value may be empty`)
   return scope.addSecretOrConfigMap('secrets', file, { envFile: [file] })
 }
 
