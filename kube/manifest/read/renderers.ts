@@ -167,9 +167,16 @@ export const rendererError = (message: string, place: string, stderr: string): A
     code: 'manifest-render',
     message,
     place,
-    stderr: lastLines(stderr.replace(/\s*^Use --debug flag .*/m, '')),
+    stderr: lastLines(withoutValues(stderr).replace(/\s*^Use --debug flag .*/m, '')),
     next: adviseOn(stderr),
   })
+
+/** kustomize quotes the literals and the env file of a generator that it cannot read. */
+const withoutValues = (stderr: string): string =>
+  stderr
+    .replace(/line \[[\d ]*\] has invalid utf8 bytes[\s\S]*/, 'a line is not UTF-8')
+    .replace(/(env source files: \[.*?\]: ).* is not a valid key name[\s\S]*/, '$1a line is not NAME=value')
+    .replace(/literal sources \[[\s\S]*/, 'one of the `literals` is not NAME=value')
 
 /** As Go's HTTP client, curl and Git report them. */
 const networkError =

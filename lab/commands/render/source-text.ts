@@ -1,8 +1,9 @@
 /** Writes an object as YAML, and keeps the text, the comments and the order of the document that it was read from. */
 import { isDeepStrictEqual } from 'node:util'
-import { isMap, isNode, isScalar, isSeq, type Node, parseDocument, stringify } from 'yaml'
+import { isMap, isNode, isScalar, isSeq, type Node, parseDocument } from 'yaml'
 import type { Json } from '../../../engine/report/events.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
+import { formatYaml } from '../../../kube/manifest/read/format.ts'
 import { parseManifests } from '../../../kube/manifest/read/parse.ts'
 import { fieldAt, isMapping } from '../../../kube/manifest/read/parsed.ts'
 import { toJson } from '../../../kube/manifest/read/values.ts'
@@ -34,19 +35,15 @@ export function splitDocuments(file: string): readonly SourceDocument[] {
   )
 }
 
-/** kubectl reads YAML 1.1, in which `on` and `no` need quotes, and also the numbers of YAML 1.2. */
-const formatValue = (value: unknown): string =>
-  stringify(value, { version: '1.1', compat: 'core', lineWidth: 0, aliasDuplicateObjects: false })
-
 /** Without a source, or if its text cannot be edited into this object, the object is serialized again. */
 export function formatObject(object: AnyObject, source?: SourceDocument): string {
   const wanted: Json = JSON.parse(JSON.stringify(object))
   const edited = source && editText(source.body, wanted)
-  if (!source || edited === undefined) return formatValue(wanted)
+  if (!source || edited === undefined) return formatYaml(wanted)
   const text = source.before + edited + source.after
   // An edit of an anchor also changes its aliases.
   const read = parseManifests(text, '').objects.map(({ object }) => object)
-  return isDeepStrictEqual(read, [wanted]) ? text : formatValue(wanted)
+  return isDeepStrictEqual(read, [wanted]) ? text : formatYaml(wanted)
 }
 
 /** With this schema every scalar is text, and so is written as it was read: `0400` does not become `400`. */
@@ -86,7 +83,7 @@ function editNode(node: unknown, written: Json | undefined, wanted: Json): unkno
   }
   if (isScalar(node) && node.type !== 'PLAIN' && typeof wanted === 'string')
     return Object.assign(node, { value: wanted })
-  const created = parseVerbatim(formatValue(wanted)).contents as Node
+  const created = parseVerbatim(formatYaml(wanted)).contents as Node
   if (!isNode(node)) return created
   const { comment, commentBefore, spaceBefore, anchor } = node
   return Object.assign(created, { comment, commentBefore, spaceBefore, anchor })

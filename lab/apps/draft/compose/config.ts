@@ -1,11 +1,14 @@
 /** Reads a Compose project through `docker compose config`, which merges, validates and normalizes its files. */
-import { existsSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, statSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { homedir, tmpdir } from 'node:os'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { lastLines } from '../../../../engine/connection/failures.ts'
 import { type AndamioError, usageError } from '../../../../engine/errors.ts'
 import { quote } from '../../../../engine/shell/quote.ts'
+import { redact } from '../../../../engine/shell/redact.ts'
+import { readAtMost, toText } from '../../../../engine/state/text-file.ts'
+import { secretsOf } from '../../../../kube/manifest/passwords.ts'
 import { readText } from '../../../../kube/manifest/read/files.ts'
 import { showPath, visitLeaves } from '../../../../kube/manifest/read/parsed.ts'
 import { assertInSubmission, submissionFolder, tryRenderer } from '../../../../kube/manifest/read/submission.ts'
@@ -111,10 +114,13 @@ export interface ComposeProject {
 /** In the order in which Compose prefers them. */
 const fileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
 
+const listComposeFiles = (root: string): readonly string[] =>
+  listProjectFiles(root).filter(file => /^(docker-)?compose([.-].+)?\.ya?ml$/.test(basename(file)))
+
 /** The project's topmost Compose file and its override file, or those that `COMPOSE_FILE` names. */
 export function findComposeFiles(root: string): readonly string[] {
   if (process.env.COMPOSE_FILE) return process.env.COMPOSE_FILE.split(':').map(file => resolve(root, file))
-  const all = listProjectFiles(root).filter(file => /^(docker-)?compose([.-].+)?\.ya?ml$/.test(basename(file)))
+  const all = listComposeFiles(root)
   const usual = fileNames.flatMap(name => all.filter(file => basename(file) === name))
   const found = usual.length > 0 ? usual : all
   const depthOf = (file: string) => file.split('/').length
@@ -151,6 +157,7 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
   const cwd = dirname(file)
   for (const each of files) assertSmall(each)
   const envFile = join(cwd, '.env')
+  const fromFile = existsSync(envFile) ? readEnvFile(envFile) : {}
   const [program = '', ...command] = await findCompose(file)
   const config = (paths: readonly string[], flags: readonly string[], env: ByName<string> = {}) =>
     tryRenderer(program, [...command, ...paths.map(path => `--file=${path}`), 'config', '--format=json', ...flags], {
@@ -162,7 +169,7 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
   const first = await config(files, ['--no-interpolate', '--no-path-resolution', '--no-env-resolution'])
   if (first.code !== 0) throw composeError(file, first.stderr)
   const uninterpolated: Model = JSON.parse(first.stdout)
-  const values = { ...(existsSync(envFile) && readEnvFile(envFile)), ...process.env }
+  const values = { ...fromFile, ...process.env }
   const { substitutes, needed, defaulted, withheld, revealed } = classifyVariables(
     uninterpolated,
     listPassThroughVariables(uninterpolated, files),
@@ -181,7 +188,14 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
       place: showPath(file),
       next: `Add ${unset[0][0]}=VALUE to ${showPath(envFile)}${mentionExample(envFile)}, and run the command again.`,
     })
-  if (code !== 0) throw composeError(file, stderr)
+  if (code !== 0)
+    throw composeError(
+      file,
+      redact(
+        stderr,
+        Object.entries(fromFile).flatMap(entry => secretsOf(...entry)),
+      ),
+    )
   const model: Model = JSON.parse(stdout, (key, value) => (value === '' && withheld.has(key) ? null : value))
   const services = Object.entries(model.services ?? {}).map(([key, service]) => {
     const env_file = (model['x-env-files']?.[key] ?? []).map(({ path, ...options }) => ({
@@ -340,7 +354,25 @@ async function findCompose(file: string): Promise<readonly string[]> {
   })
 }
 
+/** Compose's own message would quote the values. */
+function envFileError(file: string, line: string | undefined): AndamioError {
+  const isUtf16 = readAtMost(file, 4).includes(0)
+  return usageError({
+    code: 'compose-invalid',
+    message: `Docker Compose cannot read this env file${isUtf16 ? ', because it is saved as UTF-16' : ''}`,
+    place: showPath(file) + (line && !isUtf16 ? `:${line}` : ''),
+    next: isUtf16
+      ? 'Save it as UTF-8, and run the command again.'
+      : 'Write NAME=value on each line, close every quote, and put a value with a literal $ in single quotes.',
+  })
+}
+
 function composeError(file: string, stderr: string): AndamioError {
+  const [, envFile, line] = /failed to read (\/.*?): (?:line (\d+):)?/.exec(stderr) ?? []
+  if (envFile && existsSync(envFile)) return envFileError(envFile, line)
+  // Throws for a file in another encoding.
+  if (stderr.includes('UTF-8'))
+    for (const each of listComposeFiles(dirname(file))) toText(readFileSync(each), showPath(each))
   const [, volume] = /invalid spec: (.*\$\{\w+:[-+?].*): too many colons/.exec(stderr) ?? []
   if (volume)
     return usageError({

@@ -2,9 +2,9 @@
 import { basename, isAbsolute, join, relative, sep } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import type { Container, PodSpec } from 'kubernetes-types/core/v1.js'
-import { stringify } from 'yaml'
 import type { DataEntry, ImageEntry } from '../../../../engine/inventory/app-entry.ts'
 import type { AnyObject } from '../../../../kube/api/objects.ts'
+import { formatYaml } from '../../../../kube/manifest/read/format.ts'
 import { showPath, visitLeaves } from '../../../../kube/manifest/read/parsed.ts'
 import { containersIn, repositoryOf } from '../../../../kube/systems/images.ts'
 import { readOrEmpty } from '../../read/declared-builds.ts'
@@ -70,11 +70,7 @@ export function convertCompose(written: ComposeProject, root: string): Conversio
       `${header} from ${basename(project.file)}; yours to edit.`,
       ...[...warnings].map(text => `# Note: ${text}`),
     ]
-    // kubectl reads YAML 1.1, in which `on` and `no` need quotes.
-    const documents = objects.map(object =>
-      stringify(object, { version: '1.1', lineWidth: 0, aliasDuplicateObjects: false }),
-    )
-    result.files.set(`${name}.yaml`, `${comments.join('\n')}\n${documents.join('---\n')}`)
+    result.files.set(`${name}.yaml`, `${comments.join('\n')}\n${objects.map(formatYaml).join('---\n')}`)
     result.objects.push(...objects)
   }
   for (const [key, service] of Object.entries(project.services)) {
