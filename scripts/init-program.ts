@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync } from 'node:fs'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Option } from 'commander'
@@ -7,7 +7,9 @@ import { exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { commandFor } from '../engine/inventory/command-for.ts'
 import { counted } from '../engine/report/text.ts'
+import { createFiles, readStored } from '../engine/state/atomic.ts'
 import { labsFolder, stateFolder } from '../engine/state/folders.ts'
+import { readText } from '../engine/state/text-file.ts'
 import { isFolder } from '../kube/images/context.ts'
 import { showPath } from '../kube/manifest/read/parsed.ts'
 import { draftEntries } from '../lab/apps/draft/entries.ts'
@@ -96,7 +98,7 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     inventory.set('lab', lab)
     const apps = `${formatSection('apps', draft.formatLines(listAddresses(inventory))).join('\n')}\n`
     const warnings = [...draft.warnings, ...labelling.warnings, ...findOvercommitment(inventory, objects)]
-    writeAll(new Map([...files, [out, inventory.toString({ lineWidth: 0 }) + apps]]))
+    createFiles([...files, [out, inventory.toString({ lineWidth: 0 }) + apps]])
 
     const print = json ? console.error : console.log
     const hasTerminalLab = Boolean(process.env.ANDAMIO_INVENTORY)
@@ -141,7 +143,7 @@ function nameApp(text: string, length = 36): string {
 function readShipped(name: string, folder: string): Document {
   const installed = 'node_modules/andamio'
   const root = existsSync(join(folder, installed)) ? installed : relative(folder, dirname(inventories)) || '.'
-  const text = readFileSync(join(inventories, `${name}.yaml`), 'utf8')
+  const text = readText(join(inventories, `${name}.yaml`))
   const document = parseDocument(
     text.replace(
       /^(#.*\n)+/,
@@ -178,24 +180,7 @@ function reserveLabName(name: string, inventory: string, shipped: readonly strin
     const lab = name.slice(0, 20 - suffix.length) + suffix
     if (taken.includes(lab)) continue
     const reservation = join(folder, lab)
-    if (!existsSync(reservation)) writeAll(new Map([[reservation, inventory]]))
-    if (readFileSync(reservation, 'utf8') === inventory) return lab
-  }
-}
-
-/** Writes all of these new files, or none. */
-function writeAll(files: ReadonlyMap<string, string>): void {
-  const written: string[] = []
-  for (const [file, text] of files) {
-    try {
-      mkdirSync(dirname(file), { recursive: true })
-      // A full disk lets a file be created, and then refuses its content.
-      writeFileSync(file, '', { flag: 'wx' })
-      written.push(file)
-      writeFileSync(file, text)
-    } catch (error) {
-      for (const path of written) rmSync(path)
-      throw fileUnwritable(file, error)
-    }
+    if (!existsSync(reservation)) createFiles([[reservation, inventory]])
+    if (readStored(reservation) === inventory) return lab
   }
 }

@@ -3,7 +3,7 @@ import { join, normalize, resolve } from 'node:path'
 import dockerignore from '@balena/dockerignore'
 import picomatch from 'picomatch'
 import { usageError } from '../../engine/errors.ts'
-import { decodeText, readAtMost } from '../../engine/inventory/text-file.ts'
+import { readAtMost, toText } from '../../engine/state/text-file.ts'
 import { isOwnFile } from './own-files.ts'
 
 /** More than any project's sources: the context is then a home folder, or has data in it. */
@@ -162,29 +162,8 @@ function readIgnoreFile(folder: string, dockerfile: string) {
 }
 
 /** A line that is misread would let the files that it names into the image. */
-function readLines(file: string): readonly string[] {
-  const bytes = readBuildFile(file)
-  const text = decodeText(bytes)
-  // UTF-16 that is read as UTF-8 has NULs. UTF-8 that is read as UTF-16 loses the line feed at its end.
-  const isMixed = text.includes('\0') || (bytes.at(-1) === 0x0a && !text.endsWith('\n'))
-  const unreadable = (message: string, cause: string) =>
-    usageError({
-      code: 'image-folder',
-      message,
-      place: file,
-      cause,
-      next: 'Write the file again, and save it as UTF-8.',
-    })
-  if (isMixed)
-    throw unreadable(
-      'An ignore file mixes UTF-16 and UTF-8, or is UTF-16 without a byte order mark',
-      "PowerShell's `>>` appends UTF-16 to any file",
-    )
-  const lines = text.replaceAll('\ufeff', '').split(/\r\n?|\n/)
-  const garbled = lines.findIndex(line => line.includes('\ufffd') && !line.startsWith('#'))
-  if (garbled >= 0) throw unreadable('An ignore file is not UTF-8', `line ${garbled + 1} would match no file`)
-  return lines
-}
+const readLines = (file: string): readonly string[] =>
+  toText(readBuildFile(file), file, { hasComments: true }).split('\n')
 
 const tooLarge = (folder: string, limit: string, cause?: string) =>
   usageError({

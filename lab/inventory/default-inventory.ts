@@ -1,17 +1,16 @@
 import { existsSync, lstatSync, statSync } from 'node:fs'
-import { mkdir, writeFile } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
 import { AndamioError, usageError } from '../../engine/errors.ts'
 import { commandFor, defaultInventory } from '../../engine/inventory/command-for.ts'
 import type { Options } from '../../engine/play/arguments/options.ts'
 import type { Read } from '../../engine/play/arguments/read-arguments.mjs'
+import { decide, requireConsent } from '../../engine/play/consent/consent.ts'
 import type { RunTraits } from '../../engine/play/context.ts'
-import { RunStopped } from '../../engine/play/ending/stop.ts'
-import { promptYesNo } from '../../engine/play/steps/confirm.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import type { Failure } from '../../engine/report/events.ts'
 import type { Output } from '../../engine/report/failures.ts'
 import { quote } from '../../engine/shell/quote.ts'
+import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import { labsFolder, stateFolder } from '../../engine/state/folders.ts'
 import { foldersIn, labLayout } from '../../engine/state/layout.ts'
 import { submissionFolder } from '../../kube/manifest/read/submission.ts'
@@ -46,10 +45,7 @@ const markerOf = (lab: string): string => join(stateFolder(lab), 'default')
 
 const findMarkedInventory = (): string | undefined => dockerInventories.find(name => existsSync(markerOf(name)))
 
-async function markAsDefault(inventory: string): Promise<void> {
-  await mkdir(stateFolder(inventory), { recursive: true, mode: 0o700 })
-  await writeFile(markerOf(inventory), '')
-}
+const markAsDefault = (inventory: string): void => writeFileAtomically(markerOf(inventory), '')
 
 interface Purpose extends RunTraits {
   readonly choosesAsUp?: boolean
@@ -77,7 +73,7 @@ async function fillInInventory(options: Options, stderr: Output, purpose: Purpos
     const isMachineDefault = selected === chosenByEnv
     // A plain `env` and `up` leave the same default as a plain `up` does.
     const marks = isMachineDefault && purpose.buildsLab && !options.check && dockerInventories.includes(selected)
-    if (marks && listLabsWithHosts().length === 0) await markAsDefault(selected)
+    if (marks && listLabsWithHosts().length === 0) markAsDefault(selected)
     return { ...options, inventory: selected, isFromVariable: true, isMachineDefault }
   }
   const project = findProjectInventory()
@@ -107,8 +103,11 @@ async function confirmSelected(selected: string, stderr: Output, { changesLab }:
   const change = `For the project's lab: ${envCommand({ asked: { inventory: project } })}`
   if (!changesLab) return void stderr.write(`${conflict}. ${change}\n`)
   const next = `For the selected lab, add --inventory ${quote(selected)}\n${change}`
-  if (hasTerminal() && (await ask(`${conflict}.\nContinue with the selected lab? (yes/no) `, next))) return
-  throw usageError({ code: 'not-confirmed', message: 'Nothing was changed', cause: conflict, next })
+  await requireConsent(
+    { options: {} },
+    { about: 'which-lab', text: `${conflict}.`, prompt: 'Continue with the selected lab?' },
+    { message: 'Nothing was changed', cause: conflict, next },
+  )
 }
 
 /** Asks neither the user nor Docker, and is false in doubt. */
@@ -126,18 +125,6 @@ function isImplied({ inventory, isFromVariable, isMachineDefault }: Options): bo
   const isFirstLab = isMachineDefault === true && listLabsWithHosts().length === 0
   return is(defaultInventory) && (isFirstLab || existsSync(labLayout(stateFolder(localLab)).uplink))
 }
-
-const hasTerminal = (): boolean => Boolean(process.stdin.isTTY && process.stderr.isTTY)
-
-const notChosen = (next: string): Failure => ({ code: 'not-confirmed', message: 'No inventory was chosen', next })
-
-/** Asks a yes/no question before any run has started. `next` is the advice after Ctrl-C. */
-const ask = (question: string, next: string): Promise<boolean> =>
-  promptYesNo(question, new AbortController().signal).catch(error => {
-    if (!(error instanceof RunStopped)) throw error
-    process.stderr.write('\n')
-    throw new AndamioError(notChosen(next), error.exit)
-  })
 
 /** Finds the nearest andamio.yaml in the working folder or above it. */
 function findProjectInventory(folder: string = process.cwd()): string | undefined {
@@ -197,7 +184,7 @@ export async function chooseInventory(
   const { inventory } = found
   const why = whyNotLocal ? 'Local hosts cannot run here' : 'Docker works and you are not root'
   announce(`${why}, so this lab uses Docker: --inventory ${inventory}\n`)
-  if (creates) await markAsDefault(inventory)
+  if (creates) markAsDefault(inventory)
   return inventory
 }
 
@@ -224,11 +211,14 @@ const describeUnusableDocker = ({ message, cause }: Failure): string =>
 
 /** A stopped daemon takes seconds to fix, and a lab keeps its provider. So a user at a terminal decides. */
 async function confirmLocalHosts(docker: Failure, announce: (text: string) => void, yes = false): Promise<void> {
-  if (yes || !hasTerminal()) return announce(`${localHostsText} ${describeUnusableDocker(docker)}`)
+  const options = { yes }
+  if (decide(options, 'harmless') !== 'ask') return announce(`${localHostsText} ${describeUnusableDocker(docker)}`)
   announce(describeUnusableDocker(docker))
-  const next = `${docker.next ?? 'Fix Docker.'}\nThen run the same command again.`
-  const question = 'Use local hosts, which need no Docker? Their first start can take much longer. (yes/no) '
-  if (!(await ask(question, next))) throw usageError(notChosen(next))
+  await requireConsent(
+    { options },
+    { about: 'harmless', prompt: 'Use local hosts, which need no Docker? Their first start can take much longer.' },
+    { message: 'No inventory was chosen', next: `${docker.next ?? 'Fix Docker.'}\nThen run the same command again.` },
+  )
 }
 
 const listLabsWithHosts = (): readonly string[] =>

@@ -127,11 +127,12 @@ export function readManifestFile(path: string): ParsedManifests {
   try {
     if (withFileErrors(path, isLargeData)) return skip('a large file without apiVersion')
     const text = readText(path)
-    const other = describeOtherFile(text.replace(/^[ \t]*#.*/gm, ''))
+    const code = text.replace(/^[ \t]*#.*/gm, '')
+    const other = describeOtherFile(code)
     if (other) return skip(other)
     const message = 'Some characters are not UTF-8, and are replaced as by kubectl; save the file as UTF-8'
     return mergeParsed([
-      { notes: text.includes('\ufffd') ? [{ place: file, message }] : [] },
+      { notes: code.includes('\ufffd') ? [{ place: file, message, isWarning: true }] : [] },
       parseManifests(text, file),
     ])
   } catch (error) {

@@ -1,8 +1,8 @@
 /** Drafts the field `sync` for the images whose server reads its files at each request, or restarts when they change. */
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { AndamioError } from '../../../engine/errors.ts'
 import type { ImageEntry } from '../../../engine/inventory/app-entry.ts'
+import { peekText } from '../../../engine/state/text-file.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { type ImageContext, isFolder } from '../../../kube/images/context.ts'
 import { listContext, selectCopied } from '../../../kube/images/context-files.ts'
@@ -85,7 +85,7 @@ function describeStart(container: Field, dockerfile: Dockerfile): string {
 
 function readScript({ build }: Dockerfile, name: string): unknown {
   try {
-    return JSON.parse(readFileSync(join(build.folder, 'package.json'), 'utf8')).scripts[name]
+    return JSON.parse(peekText(join(build.folder, 'package.json'))).scripts[name]
   } catch {
     return undefined
   }
