@@ -42,6 +42,7 @@ import { upgradeFact } from '../../kube/upgrade/plan.ts'
 import { recoverMirror } from '../../mirror/serve.ts'
 import { hostResolver } from '../../providers/local/resolver.ts'
 import { setsClocksFact } from '../../roles/base/clock.ts'
+import { hostsStayFact } from '../../roles/base/originals.ts'
 import { resolverFact } from '../../roles/base/resolver.ts'
 import { localHostsFact } from '../../roles/containerd/drop-ins.ts'
 import { builderFact } from '../../roles/images/builder.ts'
@@ -241,6 +242,7 @@ const initialFacts = (
   [prunedFact]: isPruned,
   [writesFact]: !check,
   [setsClocksFact]: ['local', 'multipass', 'vagrant'].includes(lab.provider),
+  [hostsStayFact]: lab.provider === 'static' || (lab.provider === 'vagrant' && 'folder' in lab.settings),
   [localHostsFact]: lab.provider === 'local',
   [resolverFact]: lab.provider === 'local' ? hostResolver() : null,
 })

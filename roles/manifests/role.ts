@@ -24,6 +24,7 @@ import { type Credentials, credentialsFact } from '../../kube/systems/credential
 import { imagesOfSystem } from '../../kube/systems/images.ts'
 import { type AnySystem, dataName, ownFolder, selectedApp, systemsOf, type Use } from '../../kube/systems/system.ts'
 import { platformOf, referenceOf } from '../images/role.ts'
+import { mountOptionsOf } from '../nfs-client/role.ts'
 import { nfsServer } from '../nfs-server/role.ts'
 import { withSharedClaimsOnNfs } from './old-provisioner.ts'
 import { withoutExposedRoutes } from './old-traefik.ts'
@@ -173,7 +174,15 @@ function dataFor(storagePath: string, view: RoleView): TemplateData {
   const [storage] = lab.hostsOf('storage')
   return {
     workers: lab.hostsOf('workers').length,
-    ...(storage ? { storage: { address: lab.addressOf(storage), path: pathOn(storage, storagePath, view) } } : {}),
+    ...(storage
+      ? {
+          storage: {
+            address: lab.addressOf(storage),
+            path: pathOn(storage, storagePath, view),
+            mountOptions: mountOptionsOf(view),
+          },
+        }
+      : {}),
     ...Object.fromEntries(systemsOf(view).map(({ system, use }) => [dataName(system.name), dataOf(system, use, view)])),
   }
 }
