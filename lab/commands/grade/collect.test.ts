@@ -231,12 +231,73 @@ describe('with a roster', () => {
   })
 
   test.each([
-    [worksheet('0,00'), 'is 0. Before you import them, set that maximum to 1.5.'],
-    [worksheet(''), 'is blank. Before you import them, set'],
-  ])('writes the points if %j has nothing to scale to', async (roster, advice) => {
-    const { importWarnings, csv } = await collectWith(roster, { 'ana.json': ana }, 'Grade')
-    expect(importWarnings).toEqual([expect.stringContaining(advice)])
-    expect(csv).toMatch(/1[.,]5/)
+    [worksheet('0,00'), 'Grade'],
+    [worksheet(''), 'Grade'],
+    [worksheet('100'), 'A new column'],
+    ['First name,Last name,Assignment: Lab 1 (Real)\nAna,Muñoz,-', 'Assignment: Lab 1 (Real)'],
+  ])('requires --scale if %j has no maximum for %s', async (text, column) => {
+    const roster = await rosterOf(text)
+    const failure = { message: expect.stringContaining('no maximum'), next: expect.stringContaining('--scale 1.5') }
+    await expect(collect({ 'ana.json': ana }, { roster, column })).rejects.toMatchObject({ exit: 64, failure })
+    expect((await collect({ 'ana.json': ana }, { roster, column, scale: 20 })).csv).toMatch(/[;,]20[;\r]/)
+  })
+
+  test.each([
+    ['- good work', '- good work'],
+    ['- see main() again', '- see main() again'],
+    ['+34 600 000 000', '+34 600 000 000'],
+    ['@ana', '@ana'],
+    ['=A1', "'=A1"],
+    ['+HYPERLINK(A1)', "'+HYPERLINK(A1)"],
+    ['-2 + cmd|calc!A0', "'-2 + cmd|calc!A0"],
+  ])('a file for an import has the cell %s as %s', async (cell, written) => {
+    const roster = `Name,Feedback,Grade,Maximum\nAna Muñoz,${cell},,10`
+    const feedbackIn = async (column?: string) =>
+      parse((await collectWith(roster, { 'ana.json': ana }, column)).csv, { bom: true })[1]?.[1]
+    expect([await feedbackIn('Grade'), await feedbackIn()]).toEqual([written, `'${cell}`])
+  })
+
+  test.each([
+    ['Nome,Cognome', 'Ana,Ejemplo Prueba'],
+    ['Nome,Apelidos,Campus', 'Ana,Ejemplo Prueba,Vigo'],
+    ['Llinatges,Nom', 'Ejemplo Prueba,Ana'],
+    ['Campus,Izena,Abizenak', 'Leioa,Ana,Ejemplo Prueba'],
+    ['Forename,Surname', 'Ana,Ejemplo Prueba'],
+    ['Naam', 'Ana Ejemplo Prueba'],
+    ['Nombre,Ape 1,Ape 2', 'Ana,Ejemplo,Prueba'],
+    ['Name,Last name 1,Last name 2', 'Ana,Ejemplo,Prueba'],
+    ['Name,Surname,Tutor name', 'Ana,Ejemplo Prueba,Bo Li'],
+    ['Tutor name,Name', 'Bo Li,Ana Ejemplo Prueba'],
+  ])('finds a student, and not her tutor, under the headings %s', async (head, row) => {
+    const files = { 'a.json': await resultOf('Ana Ejemplo Prueba'), 'b.json': bo }
+    const { unmarked, leftOut, warnings } = await collectWith(`${head},Email\n${row},ana@example.org`, files)
+    expect([unmarked, leftOut]).toEqual([[], ['b.json: not in the roster']])
+    expect(warnings).toEqual([expect.stringMatching(/^The roster identifies students by .*Email\./)])
+  })
+
+  test.each(['ana@example.org', '1234567'])('finds the id %s under any heading', async id => {
+    const roster = 'Name,Posta,Matricola\nAna Muñoz,ana@example.org,1234567\nBo Li,bo@example.org,1234568'
+    const { lines } = await collectWith(roster, { 'a.json': await resultOf(id) })
+    expect(lines).toEqual(['Ana Muñoz | 1.5 | ', 'Bo Li |  | no submission'])
+  })
+
+  // The bytes are from Python's codecs.
+  test.each([
+    ['Ana Muñoz', 'Ana Mu\xf1oz'],
+    ['Jiří Dvořák', 'Ji\xf8\xed Dvo\xf8\xe1k'],
+    ['Gergő Szűcs', 'Gerg\xf5 Sz\xfbcs'],
+    ['Анна Ли', '\xc0\xed\xed\xe0 \xcb\xe8'],
+    ['Ayşe Doğan', 'Ay\xfee Do\xf0an'],
+  ])("reads %s in the code page of Excel's language", async (name, bytes) => {
+    const { lines, warnings } = await collectWith(Buffer.from(`Name\n${bytes}`, 'latin1'), {
+      'a.json': await resultOf(name),
+    })
+    expect([lines, warnings]).toEqual([[`${name} | 1.5 | `], []])
+  })
+
+  test('names the code page if no submission confirms it', async () => {
+    const { warnings } = await collectWith(Buffer.from('Name\nBo Li\nJi\xf8\xed', 'latin1'), { 'b.json': bo })
+    expect(warnings).toEqual([expect.stringContaining('Windows-1252')])
   })
 
   test.each([

@@ -2,9 +2,10 @@
 
 import { usageError } from '../../../engine/errors.ts'
 import { truncateList } from '../../../engine/report/text.ts'
-import { checkMaximum, describeReplacement, findMaximum, scalePoints } from './gradebook.ts'
+import { checkMaximum, describeReplacement, requireMaximum, scalePoints } from './gradebook.ts'
 import { sumPoints } from './marks.ts'
-import { findStudent, type Roster, type Student } from './roster.ts'
+import { createMatcher, indexBy, listNames } from './matching.ts'
+import { chooseEncoding, type Roster, type Student } from './roster.ts'
 import { listShippedRubrics, loadRubric, type Rubric } from './rubric.ts'
 import { cleanText, readSubmissions, type Submission, type SubmittedResult } from './submissions.ts'
 
@@ -151,7 +152,8 @@ function describeEdit({ total, checks }: SubmittedResult): string {
 
 /** The results sorted by student, then the submissions without a result. */
 function listRows(submissions: readonly Submission[], version: RubricVersion): readonly Row[] {
-  const names = submissions.flatMap(({ results }) => results.map(({ student }) => student.toLowerCase()))
+  const named = submissions.flatMap(({ results }) => results.filter(({ student }) => student !== ''))
+  const resultsOf = indexBy(named, ({ student }) => [student.toLowerCase()])
   function describeVersion(result: SubmittedResult): string {
     const { name } = result.rubric
     if (belongsTo(result, version)) return isReplaced(result, version) ? 'an earlier version of the rubric' : ''
@@ -159,7 +161,7 @@ function listRows(submissions: readonly Submission[], version: RubricVersion): r
   }
   const graded = submissions.flatMap(submission =>
     submission.results.map(result => {
-      const { length } = names.filter(name => name !== '' && name === result.student.toLowerCase())
+      const { length } = resultsOf(result.student.toLowerCase())
       const notes = [
         describeVersion(result),
         describeEdit(result),
@@ -194,29 +196,35 @@ function cellsOf({ student, file, result, isCounted, notes }: Omit<Row, 'submiss
 
 /** Keeps the roster's order. Without `column`, appends the submissions that match no student with certainty. */
 function joinRoster(
-  roster: Roster,
+  asRead: Roster,
   rows: readonly Row[],
   head: readonly string[],
   { column, scale, possible }: CollectOptions & { readonly possible: number },
 ) {
-  const submissions = new Set(rows.map(({ submission }) => submission))
-  const matches = new Map([...submissions].map(submission => [submission, findStudent(roster, submission)]))
+  const submissions = [...new Set(rows.map(({ submission }) => submission))]
+  const decoded = chooseEncoding(asRead, [column ?? '', ...submissions.flatMap(listNames)])
+  const roster = decoded ?? asRead
+  const findStudent = createMatcher(roster)
+  const matches = new Map(submissions.map(submission => [submission, findStudent(submission)]))
   const matchOf = ({ submission }: Row) => matches.get(submission) ?? { candidates: [] }
   const unmatched = rows
     .filter(row => !matchOf(row).student)
     .map(row => ({ ...row, notes: [describeCandidates(matchOf(row).candidates), ...row.notes] }))
+  const rowsOf = indexBy(rows, row => [matchOf(row).student])
+  const doubtfulRowsOf = indexBy(unmatched, row => matchOf(row).candidates)
   const columnIndex = column === undefined ? undefined : findColumn(roster, column)
-  const outOf = scale ?? (columnIndex === undefined ? undefined : findMaximum(roster, columnIndex))
+  const outOf = scale ?? (columnIndex === undefined ? possible : requireMaximum(roster, columnIndex, possible))
   const unmarked: string[] = []
-  const warnings = columnIndex === roster.head.length ? [`The roster has no column ${column}, so it was added.`] : []
+  const warnings = [
+    !decoded && 'The roster was read as Windows-1252. If its names look wrong, save it as CSV UTF-8.',
+    unmatched.length > 0 && describeColumns(roster),
+    columnIndex === roster.head.length && `The roster has no column ${column}, so it was added.`,
+  ].filter(text => text !== false)
 
   const lines = roster.rows.map(({ cells, student }): readonly Cell[] => {
     if (student === undefined) return cells
-    const own = rows.filter(row => matchOf(row).student === student)
-    const row = chooseRow(
-      own,
-      unmatched.filter(other => matchOf(other).candidates.includes(student)),
-    )
+    const own = rowsOf(student)
+    const row = chooseRow(own, doubtfulRowsOf(student))
     const obstacle = whyUnmarked(row, columnIndex !== undefined)
     if (obstacle) unmarked.push(`${student.label}: ${obstacle}`)
     else if (own.length > 1) warnings.push(`${student.label}: ${row.notes.at(-1)}`)
@@ -232,13 +240,20 @@ function joinRoster(
       ? [[...roster.head, ...head], ...lines, ...unmatched.map(row => [...roster.head.map(() => ''), ...cellsOf(row)])]
       : [columnIndex < roster.head.length ? roster.head : [...roster.head, `${column}`], ...lines]
   return {
-    csv: formatCsv(table, roster.delimiter, findDecimalMark(roster)),
+    csv: formatCsv(table, {
+      delimiter: roster.delimiter,
+      decimalMark: findDecimalMark(roster),
+      formula: columnIndex === undefined ? formulaStart : activeFormula,
+    }),
     unmatched: unmatched.map(({ file, notes }) => `${file}: ${notes[0]}`),
     unmarked,
     warnings,
-    importWarnings: columnIndex === undefined ? [] : checkMaximum(roster, columnIndex, outOf ?? possible, possible),
+    importWarnings: columnIndex === undefined ? [] : checkMaximum(roster, columnIndex, outOf, possible),
   }
 }
+
+const describeColumns = ({ head, identifying }: Roster): string =>
+  `The roster identifies students by ${identifying.map(index => head[index]).join(', ')}. If that lacks a column, head it First name, Surname, Email or ID.`
 
 function describeCandidates(candidates: readonly Student[]): string {
   const labels = truncateList(
@@ -252,7 +267,11 @@ function describeCandidates(candidates: readonly Student[]): string {
 function chooseRow(own: readonly Row[], doubtful: readonly Row[]): Omit<Row, 'submission'> {
   const counted = own.filter(({ isCounted }) => isCounted)
   const row = counted.at(-1) ?? own[0]
-  const listFiles = (rows: readonly Row[]) => rows.map(({ file }) => file).join(', ')
+  const listFiles = (rows: readonly Row[]) =>
+    truncateList(
+      rows.map(({ file }) => file),
+      10,
+    ).join(', ')
   if (row === undefined) {
     const note = doubtful.length > 0 ? `no certain submission; see ${listFiles(doubtful)}` : 'no submission'
     return { student: '', file: '', isCounted: false, notes: [note] }
@@ -299,12 +318,21 @@ function findDecimalMark({ rows, delimiter }: Roster): string {
   return number?.replace(/\d/g, '') ?? (delimiter === ';' ? ',' : '.')
 }
 
-/** An apostrophe keeps a spreadsheet from reading a text as a formula. */
-const quoteText = (text: string): string =>
-  `"${text.replace(/^(?!-$|[+-]?[\d.,]+$)[=+\-@]/, "'$&").replaceAll('"', '""')}"`
+/** Text that a spreadsheet reads as a formula. */
+const formulaStart = /^(?!-$|[+-]?[\d.,]+$)[=+\-@]/
+/**
+ * A formula that calls a function or a program. A gradebook would store an apostrophe, so a file for an import keeps
+ * the roster's other texts as they are: `- good work`, `+34 600 000 000`.
+ */
+const activeFormula = /^=|^[+\-@](\s*\S*[a-z]\(|.*\|.*!)/is
 
 /** RFC 4180, with the byte-order mark by which spreadsheets recognize UTF-8. The first row has the headings. */
-function formatCsv(rows: readonly (readonly Cell[])[], delimiter = ',', decimalMark = '.'): string {
+function formatCsv(
+  rows: readonly (readonly Cell[])[],
+  { delimiter = ',', decimalMark = '.', formula = formulaStart } = {},
+): string {
+  // An apostrophe makes a formula a text.
+  const quoteText = (text: string): string => `"${formula.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`
   function formatCell(cell: Cell = ''): string {
     if (typeof cell === 'string') return cell && quoteText(cell)
     const number = String(cell).replace('.', decimalMark)

@@ -20,27 +20,30 @@ export function parseScale(text: string | undefined): number | undefined {
 }
 
 /** Gradebooks show two decimals. */
-export const scalePoints = (earned: number, possible: number, scale: number | undefined): number =>
-  scale === undefined || possible === 0 ? earned : Math.round((earned * scale * 100) / possible) / 100
+export const scalePoints = (earned: number, possible: number, scale: number): number =>
+  scale === possible || possible === 0 ? earned : Math.round((earned * scale * 100) / possible) / 100
 
 /** Undefined if the cell has no grade, or this one. */
 export const describeReplacement = (cell: string, grade: number): string | undefined =>
   /^-?$/.test(cell.trim()) || parseNumber(cell) === grade ? undefined : `${grade} replaces the grade ${cell}`
 
-/** The maximum that the roster states for the column. Throws a usage error if it states several. */
-export function findMaximum(roster: Roster, column: number): number | undefined {
+/** The maximum that the roster states for the column. Throws a usage error if it states none, or several. */
+export function requireMaximum(roster: Roster, column: number, possible: number): number {
   const [maximum, ...others] = new Set(listMaxima(roster, column).flatMap(cell => parseNumber(cell) || []))
-  if (others.length === 0) return maximum
+  if (maximum !== undefined && others.length === 0) return maximum
+  const heading = roster.head[column] ?? 'a new column'
   throw usageError({
-    message: `The roster has several maxima for ${roster.head[column]}: ${[maximum, ...others].join(', ')}`,
-    next: "Give the gradebook's maximum with --scale.",
+    message:
+      maximum === undefined
+        ? `The roster states no maximum for ${heading}, so the grade for full marks is unknown`
+        : `The roster has several maxima for ${heading}: ${[maximum, ...others].join(', ')}`,
+    next: `Give the gradebook's maximum, such as --scale 100. To keep the rubric's points, give --scale ${possible}.`,
   })
 }
 
 /** Says what the grades are out of, if that is not the rubric's total or not the column's maximum. */
 export function checkMaximum(roster: Roster, column: number, outOf: number, possible: number): readonly string[] {
   const maxima = new Set(listMaxima(roster, column).map(cell => parseNumber(cell) ?? cell.trim()))
-  if (maxima.size === 0) return [`The grades are out of ${outOf}. For a gradebook with another maximum, set --scale.`]
   const other = [...maxima].find(maximum => maximum !== outOf)
   if (other !== undefined)
     return [

@@ -1,5 +1,5 @@
 import { readFile, stat } from 'node:fs/promises'
-import { decodeTextFile } from '../../../engine/inventory/text-file.ts'
+import { decodeTextFile } from '../../../engine/state/text-file.ts'
 import { megabytes } from '../../../engine/report/text.ts'
 
 export const maxTextBytes = 1e6
