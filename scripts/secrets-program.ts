@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
 import { constants, existsSync } from 'node:fs'
-import { access, appendFile, mkdir, mkdtemp, readFile, realpath, rm, stat, writeFile } from 'node:fs/promises'
+import { access, mkdir, mkdtemp, readFile, realpath, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { armor, Encrypter, identityToRecipient } from 'age-encryption'
@@ -22,6 +22,7 @@ import {
 import { counted } from '../engine/report/text.ts'
 import { quote } from '../engine/shell/quote.ts'
 import { writeFileAtomically } from '../engine/state/atomic.ts'
+import { decodeText, readText, toText } from '../engine/state/text-file.ts'
 import { createKey } from '../kube/backup/key.ts'
 import { findProgram } from '../providers/shared/call-tool.ts'
 import { runScript, scriptCommand } from './program.ts'
@@ -130,7 +131,11 @@ const recipientsFile = (file: string): string => `${file.replace(/\.[0-9a-f]{8}\
 async function recipientsOf(file: string): Promise<readonly string[]> {
   const list = recipientsFile(file)
   if (!existsSync(list)) await assertNoOtherRecipients(file)
-  const listed = existsSync(list) ? (await readFile(list, 'utf8')).split('\n').map(line => line.trim()) : []
+  const listed = existsSync(list)
+    ? readText(list, { hasComments: true })
+        .split('\n')
+        .map(line => line.trim())
+    : []
   for (const [index, line] of listed.entries())
     if (isEntry(line) && !isRecipient(line))
       throw usageError({
@@ -145,9 +150,11 @@ async function recipientsOf(file: string): Promise<readonly string[]> {
 async function appendRecipients(file: string, recipients: readonly string[]): Promise<void> {
   const list = recipientsFile(file)
   if (!existsSync(list)) return
-  const text = await readFile(list, 'utf8')
+  const text = readText(list, { hasComments: true })
   const missing = recipients.filter(key => !text.split('\n').some(line => line.trim() === key))
-  if (missing.length > 0) await appendFile(list, `${/[^\n]$/.test(text) ? '\n' : ''}${missing.join('\n')}\n`)
+  if (missing.length === 0) return
+  const { mode } = await stat(list)
+  writeFileAtomically(list, `${text}${/[^\n]$/.test(text) ? '\n' : ''}${missing.join('\n')}\n`, mode)
 }
 
 const isEntry = (line: string): boolean => line !== '' && !line.startsWith('#')
@@ -205,14 +212,22 @@ async function runEditor(editor: string, text: string): Promise<{ readonly text:
     const child = spawn('sh', ['-c', `umask 077; exec ${editor} "$1"`, 'sh', file], { stdio: 'inherit' })
     stopEditor = signal => child.kill(signal)
     const [status, signal] = await once(child, 'exit')
-    const edited = await readFile(file, 'utf8').catch(() => '')
     return {
-      text: edited,
+      ...decodeEdit(await readFile(file).catch(() => Buffer.of())),
       ...(status !== 0 && { failure: `the editor ${editor} ended with ${signal ?? `status ${status}`}` }),
     }
   } finally {
     await rm(folder, { recursive: true, force: true })
     for (const signal of signals) process.off(signal, onSignal)
+  }
+}
+
+/** An edit in another encoding fails, and is kept as a draft. */
+function decodeEdit(bytes: Uint8Array): { readonly text: string; readonly failure?: string } {
+  try {
+    return { text: toText(bytes, 'the secrets') }
+  } catch {
+    return { text: decodeText(bytes), failure: 'the editor did not save the file as UTF-8' }
   }
 }
 

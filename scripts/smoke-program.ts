@@ -1,8 +1,9 @@
 /** `andamio smoke`: takes a copy of an inventory through a lab's whole life, as a user would. */
-import { rmSync, writeFileSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { AndamioError, exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
 import { commandFor } from '../engine/inventory/command-for.ts'
 import { type ConsentFlags, requireConsent } from '../engine/play/consent/consent.ts'
+import { createFile, writeFileAtomically } from '../engine/state/atomic.ts'
 import { leaveTerminalLab } from '../kube/terminal.ts'
 import { formatReport } from '../lab/commands/smoke/report.ts'
 import { PlaybookRunner } from '../lab/commands/smoke/runner.ts'
@@ -51,7 +52,7 @@ async function smoke({ inventory, out, ...flags }: Flags): Promise<number> {
   }
   const text = formatReport(scratch, results)
   process.stdout.write(`\n${text}\nReport: ${report}\n`)
-  writeFileSync(report, text)
+  writeFileAtomically(report, text, 0o644)
   if (mayHaveHosts())
     throw new AndamioError({
       code: 'lab-remains',
@@ -67,7 +68,7 @@ async function smoke({ inventory, out, ...flags }: Flags): Promise<number> {
 /** Before the test, so that a mistyped path costs neither its result nor an existing file. */
 function createReport(file: string): void {
   try {
-    writeFileSync(file, '', { flag: 'wx' })
+    createFile(file, '')
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw fileUnwritable(file, error as Error)
     throw usageError({ message: `${file} exists already`, next: 'Delete it, or set --out to another file.' })

@@ -1,6 +1,6 @@
 import { readFile, stat } from 'node:fs/promises'
-import { decodeTextFile } from '../../../engine/state/text-file.ts'
 import { megabytes } from '../../../engine/report/text.ts'
+import { decodeTextFile } from '../../../engine/state/text-file.ts'
 
 export const maxTextBytes = 1e6
 

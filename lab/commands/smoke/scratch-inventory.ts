@@ -1,10 +1,11 @@
 // A copy of an inventory for a lab that shares no host with the original.
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { type Document, isMap, parseDocument } from 'yaml'
 import { fileUnwritable, usageError } from '../../../engine/errors.ts'
 import { openInventory } from '../../../engine/inventory/load.ts'
+import { createFile } from '../../../engine/state/atomic.ts'
 import { labsFolder } from '../../../engine/state/folders.ts'
 import { builtinFolder } from '../../identity/builtin-inventories.ts'
 
@@ -41,7 +42,7 @@ export async function writeScratchInventory(nameOrPath: string): Promise<Scratch
   const file = join(folder === builtinFolder ? `${labsFolder()}-smoke` : folder, `.${lab}.yaml`)
   try {
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
-    writeFileSync(file, document.toString({ lineWidth: 0 }), { mode: 0o600, flag: 'wx' })
+    createFile(file, document.toString({ lineWidth: 0 }), 0o600)
   } catch (error) {
     throw fileUnwritable(file, error as Error)
   }

@@ -6,7 +6,7 @@ import { AndamioError, usageError } from '../../../../engine/errors.ts'
 import { lockLab } from '../../../../engine/play/locks/lab-lock.ts'
 import type { Failure } from '../../../../engine/report/events.ts'
 import { counted, duration, truncateList } from '../../../../engine/report/text.ts'
-import { readJson } from '../../../../engine/state/atomic.ts'
+import { readJsonIfIntact } from '../../../../engine/state/atomic.ts'
 import { hashOf } from '../../../../engine/state/hash.ts'
 import { sandboxAdvice } from '../../../../kube/images/store.ts'
 import { indexBy } from '../../../../kube/manifest/catalog.ts'
@@ -197,7 +197,7 @@ const hashInputs = (files: string, { rubric, inventory, gradeArgs: [, ...flags] 
 /** Undefined if the files, the checks or the inventory have changed since the earlier result. */
 function readEarlierResult(project: Project, setup: ClassSetup): Result | undefined {
   try {
-    const result = readJson<Result>(join(setup.out, folderOf(project), 'result.json'))
+    const result = readJsonIfIntact<Result>(join(setup.out, folderOf(project), 'result.json'))
     return result && result.submission?.hash === hashInputs(readProject(project).tree.hash(), setup)
       ? result
       : undefined

@@ -1,8 +1,8 @@
 // The output folder for a class's marks. It belongs to one assignment, and the teacher's edits in it are kept.
-import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, renameSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, realpathSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
 import { usageError } from '../../../../engine/errors.ts'
-import { readJson, writeFileAtomically } from '../../../../engine/state/atomic.ts'
+import { readJson, readStored, writeFileAtomically } from '../../../../engine/state/atomic.ts'
 import { hashOf } from '../../../../engine/state/hash.ts'
 
 export const tableName = 'class.csv'
@@ -36,7 +36,7 @@ export function openMarksFolder(out: string, task: string): string {
 /** Returns a warning if it has moved an edited table aside. */
 export function writeTable(folder: string, task: string, csv: string): readonly string[] {
   const file = join(folder, tableName)
-  const currentHash = existsSync(file) && hashOf([readFileSync(file, 'utf8')])
+  const currentHash = existsSync(file) && hashOf([readStored(file) ?? ''])
   const editedCopyName =
     currentHash && currentHash !== readRecord(folder).table && `class-edited-${currentHash.slice(0, 6)}.csv`
   if (editedCopyName) renameSync(file, join(folder, editedCopyName))

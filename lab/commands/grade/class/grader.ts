@@ -1,6 +1,6 @@
 // Takes one submission at a time through `init`, `up`, `grade` and `down`.
 
-import { existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parse } from 'yaml'
 import { AndamioError, exitCode, usageError } from '../../../../engine/errors.ts'
@@ -8,7 +8,7 @@ import { commandFor } from '../../../../engine/inventory/command-for.ts'
 import { notYet, pollUntil } from '../../../../engine/process/poll.ts'
 import type { Failure } from '../../../../engine/report/events.ts'
 import { clip, duration } from '../../../../engine/report/text.ts'
-import { readJson } from '../../../../engine/state/atomic.ts'
+import { readJson, readStored } from '../../../../engine/state/atomic.ts'
 import { submissionVariables } from '../../../../kube/manifest/read/submission.ts'
 import { listLabsNamed } from '../../../identity/record.ts'
 import { projectInventory } from '../../../inventory/default-inventory.ts'
@@ -113,7 +113,7 @@ export class Grader {
     const draftFile = join(scratch, 'draft.yaml')
     const init = await this.#runWithTimeout(['init', root, '--from', 'single', '--out', draftFile, '--json'])
     if (init.exit !== exitCode.done) return this.#markFailure(init, root, [])
-    const draft = readFileSync(draftFile, 'utf8')
+    const draft = readStored(draftFile) ?? ''
     const found = confineApps(parse(draft).apps, scratch, root)
     // An app's name is also its Helm release name, and so appears in the object names that the rubric checks.
     const apps = Object.keys(found).length === 1 ? { app: Object.values(found)[0] } : found

@@ -1,10 +1,11 @@
 // The teacher's inventory, used as the template for each submission's lab.
-import { rmSync, writeFileSync } from 'node:fs'
+import { rmSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { basename, dirname, join, resolve } from 'node:path'
 import { parseDocument } from 'yaml'
 import { usageError } from '../../../../engine/errors.ts'
 import { openInventory } from '../../../../engine/inventory/load.ts'
+import { writeFileAtomically } from '../../../../engine/state/atomic.ts'
 import { hashOf } from '../../../../engine/state/hash.ts'
 import { visitLeaves } from '../../../../kube/manifest/read/parsed.ts'
 import { builtinFolder } from '../../../identity/builtin-inventories.ts'
@@ -63,7 +64,7 @@ export async function openLabInventory(given: string, marks: string): Promise<La
     write(apps) {
       const copy = document.clone()
       if (apps) copy.set('apps', apps)
-      writeFileSync(file, copy.toString({ lineWidth: 0 }), { mode: 0o600 })
+      writeFileAtomically(file, copy.toString({ lineWidth: 0 }))
     },
     remove: () => rmSync(file, { force: true }),
   }
