@@ -1,6 +1,8 @@
 // Reads the fields of an object by the paths of a rubric, and compares their values with Kubernetes semantics.
+
 import { posix } from 'node:path'
 import { normalizeImageName } from '../../../kube/images/dockerfile.ts'
+import { isSecretName, secretsInCommand } from '../../../kube/manifest/passwords.ts'
 import { parseQuantity } from '../../../kube/manifest/quantity.ts'
 import { isMapping } from '../../../kube/manifest/read/parsed.ts'
 
@@ -124,11 +126,18 @@ export function equals({ key, value }: Field, wanted: Scalar): boolean {
 }
 
 /** kubectl's annotation repeats the whole manifest. `body` and `output` are those of `http` and `run`. */
-const confidentialKey =
-  /^Secret\.(?!type$)|\.(env|httpHeaders)\.value$|last-applied-configuration$|\.data\..*(pass|pwd|secret|token)|^(body|output)$/i
+const confidentialKey = /^Secret\.(?!type$)|\.(env|httpHeaders)\.value$|last-applied-configuration$|^(body|output)$/i
 const freeTextKey = /\.(args|command)$|\.(data|annotations)\./
-const credentials = /passw|requirepass|(secret|token|key)\s*[=:]|:\/\/[^\s/]*:[^\s/]+@/i
 
 /** Whether a result must hide both the actual and the expected values of this field. */
-export const isConfidential = (key: string, texts: readonly unknown[]): boolean =>
-  confidentialKey.test(key) || (freeTextKey.test(key) && texts.some(text => credentials.test(String(text))))
+export function isConfidential(key: string, values: readonly unknown[]): boolean {
+  const dataKey = /\.data\.(.*)/.exec(key)?.[1]
+  if (confidentialKey.test(key) || (dataKey !== undefined && isSecretName(dataKey))) return true
+  if (!freeTextKey.test(key)) return false
+  const texts = values.map(String)
+  return secretsInCommand(texts).length > 0 || texts.some(namesSecret)
+}
+
+/** A setting in a configuration file: `requirepass X`, `"token": "X"`. */
+const namesSecret = (text: string): boolean =>
+  text.matchAll(/(?<![\w.-])([\w.-]+)["']?[\s=:]/g).some(([, name = '']) => isSecretName(name))
