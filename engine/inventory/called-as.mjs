@@ -46,8 +46,7 @@ export function programIn(argv = process.argv) {
   const zx = /(^|[\\/])zx([\\/]build[\\/]cli\.c?js)?$/.test(argv[1] ?? '')
   const found = zx ? argv.findIndex((argument, at) => at > 1 && /\.[cm]?[jt]s$/.test(argument)) : 1
   const at = found < 0 ? 1 : found
-  const tsx = process.execArgv.some(argument => /[\\/]tsx[\\/]/.test(argument))
-  return { runner: zx ? 'npx zx' : tsx ? 'npx tsx' : 'node', file: argv[at] ?? '', args: argv.slice(at + 1) }
+  return { runner: zx ? 'npx zx' : 'node', file: argv[at] ?? '', args: argv.slice(at + 1) }
 }
 
 /** @param {string} file */

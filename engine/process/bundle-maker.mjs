@@ -108,7 +108,7 @@ function changesWith(path) {
 const inPlace = {
   name: 'in-place',
   setup(build) {
-    build.onResolve({ filter: /^(esbuild|jschardet|tsx)(\/|$)/ }, ({ path }) => ({
+    build.onResolve({ filter: /^(esbuild|jschardet)(\/|$)/ }, ({ path }) => ({
       path: createRequire(here).resolve(path),
       external: true,
     }))

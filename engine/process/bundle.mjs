@@ -10,6 +10,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { cachedDataVersionTag } from 'node:v8'
 import { Script } from 'node:vm'
+import { enableTypeScript, provideAndamio } from './module-hooks.mjs'
 
 /**
  * A program: its folder in the cache, its main files, relative to the project, and replacements for packages.
@@ -78,11 +79,12 @@ export async function bundleOf(program) {
  * @param {string} entry
  */
 export async function load(bundle, entry) {
+  provideAndamio()
   if (bundle !== undefined) {
     if (!scripts.has(bundle)) scripts.set(bundle, runScript(bundle))
     return scripts.get(bundle)?.[entry]?.()
   }
-  if (installed || !process.features.typescript) (await import('tsx/esm/api')).register()
+  if (installed || !process.features.typescript) enableTypeScript()
   return import(pathToFileURL(join(root, entry)).href)
 }
 

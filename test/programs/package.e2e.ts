@@ -132,10 +132,11 @@ for (const [name, address] of [
     const entries = (await readdir(join(root, 'images'), { recursive: true })).filter(path => path.endsWith('/main.ts'))
     expect(entries).toContain('file-manager/broker/main.ts')
     const out = join(scratch, `${name}-bundles`)
-    const script = `const { nodeProgram } = await import('./kube/images/node-program.ts')
+    const script = `const { load } = await import('./engine/process/bundle.mjs')
+const { nodeProgram } = await load(undefined, 'kube/images/node-program.ts')
 for (const entry of ${JSON.stringify(entries)})
   await nodeProgram.build({ folder: path.resolve('images', entry, '..') }, path.join(${JSON.stringify(out)}, entry))`
-    await succeeds(root, [process.execPath, '--import', 'tsx', '--input-type', 'module', '--eval', script])
+    await succeeds(root, [process.execPath, '--input-type', 'module', '--eval', script])
     const bundles = (await readdir(out, { recursive: true })).filter(path => path.endsWith('.mjs'))
     expect(bundles).toHaveLength(entries.length)
   })

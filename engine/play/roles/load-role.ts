@@ -1,10 +1,11 @@
 /** Finds and imports a role that an inventory or a command line names. Its code runs with the user's privileges. */
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, statSync } from 'node:fs'
-import { createRequire, type ResolveHookSync, registerHooks } from 'node:module'
+import { createRequire } from 'node:module'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { AndamioError, usageError } from '../../errors.ts'
+import { enableTypeScript } from '../../process/module-hooks.mjs'
 import { inStrictMode } from '../../shell/placeholder.ts'
 import { expandHome } from '../../state/home.ts'
 import { playbookFailure, rolePackages } from '../ending/playbook-error.ts'
@@ -35,20 +36,17 @@ export async function loadRole(
       `relative to ${folder}, it is not a file, a folder with ${mainFiles.join(' or ')}, or an installed package`,
       'Correct the path, or install the package.',
     )
-  if (/\.m?ts$/.test(file)) await enableTypeScript()
+  if (/\.m?ts$/.test(file)) enableTypeScript()
   const { default: role } = await import(pathToFileURL(file).href).catch((error: NodeJS.ErrnoException) => {
     if (error instanceof AndamioError) throw error
     if (existsSync(file) && readFileSync(file).includes(0))
       throw invalid('it is saved as UTF-16, which Node does not read', 'Save it as UTF-8.', file)
-    const line = error instanceof SyntaxError ? syntaxErrorLine(file) : playbookFailure(error)?.place
+    const line =
+      error instanceof SyntaxError && file.endsWith('js') ? syntaxErrorLine(file) : playbookFailure(error)?.place
     throw invalid(error.message, adviceFor(error), line)
   })
   if (!isDefinedRole(role) || typeof role.name !== 'string' || typeof role.resources !== 'function')
-    throw invalid(
-      'its default export is not a role of this installation of andamio',
-      'Write export default defineRole({ name, resources }). A package must have andamio as a peer dependency.\n' +
-        "If the role's project has andamio installed, use that one: in its folder, type npx andamio.",
-    )
+    throw invalid('its default export is not a role', 'Write export default defineRole({ name, resources }).')
   return {
     file,
     role: {
@@ -87,34 +85,16 @@ function resolveImport(name: string, folder: string): string | undefined {
   return stdout.startsWith('file:') ? fileURLToPath(stdout) : undefined
 }
 
-/** `npm init` makes a CommonJS project, in which a `.ts` file could not import andamio. */
-const resolveAsModule: ResolveHookSync = (specifier, context, next) => {
-  const found = next(specifier, context)
-  return found.url.endsWith('.ts') && !found.url.includes('/node_modules/') ? { ...found, format: 'module' } : found
-}
-
-let hasTypeScript = false
-
-async function enableTypeScript(): Promise<void> {
-  if (hasTypeScript) return
-  // Resolved at run time, because tsx loads its own files and so cannot be a part of the bundle.
-  const api = resolveImport('tsx/esm/api', dirname(fileURLToPath(import.meta.url)))
-  const { register } = await import(pathToFileURL(api ?? 'tsx').href)
-  register()
-  registerHooks({ resolve: resolveAsModule })
-  hasTypeScript = true
-}
-
 /** Node reports the line of a syntax error only if the file is its entry point. */
 function syntaxErrorLine(file: string): string | undefined {
   const { stderr } = spawnSync(process.execPath, ['--check', file], { encoding: 'utf8' })
-  return file.endsWith('js') ? /^(?:file:\/\/)?(\/.+:\d+)$/m.exec(stderr)?.[1] : undefined
+  return /^(?:file:\/\/)?(\/.+:\d+)$/m.exec(stderr)?.[1]
 }
 
 function adviceFor({ code = '', message }: NodeJS.ErrnoException): string {
-  if (/Cannot find package 'andamio'/.test(message))
-    return 'Install andamio in the project that has the role (docs/guides/package.md). There, type npx andamio.'
-  if (code.startsWith('ERR_REQUIRE') || /outside a module|"cjs" output/.test(message))
+  if (/^(Cannot find module|Directory import) /.test(message))
+    return "Import a file by its whole name, as in './helper.ts' or './helper.mjs'."
+  if (code.startsWith('ERR_REQUIRE') || message.includes('outside a module'))
     return 'Name the file .mjs or .mts, or set "type": "module" in package.json.'
   return 'Fix the role, then run the same command again.'
 }

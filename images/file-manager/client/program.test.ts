@@ -177,5 +177,5 @@ test('--help lists commands, options and exit codes, and is fast because it load
   })
   for (const word of ['lls', 'upload', 'download', '--json', 'Examples:', 'Exit codes:']) expect(help).toContain(word)
   expect(loaded).toContain('clienteFileManager.mjs')
-  expect(loaded).not.toMatch(/\.ts\b|\/tsx\/|\/esbuild\//)
+  expect(loaded).not.toMatch(/\.ts\b|\/esbuild\//)
 })

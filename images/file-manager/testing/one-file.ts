@@ -10,7 +10,6 @@ const bundleOptions = {
   platform: 'node',
   format: 'esm',
   target: 'node26',
-  external: ['tsx/esm/api'],
   // CommonJS packages load Node's modules with this `require`.
   banner: {
     js: "import { createRequire as requireOf } from 'node:module'\nconst require = requireOf(import.meta.url)",
