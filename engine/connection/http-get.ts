@@ -1,10 +1,10 @@
 // HTTP requests from this machine to servers outside the lab, all with the same retries and timeouts.
 import { promises as dns, type LookupAddress } from 'node:dns'
-import { readFile } from 'node:fs/promises'
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import type { LookupFunction } from 'node:net'
 import type { ConnectionOptions, SecureContext } from 'node:tls'
 import pRetry from 'p-retry'
+import { peekText } from '../state/text-file.ts'
 import { unlessAborted } from './failures.ts'
 import { findProxy, ProxyRefused, proxyAgentFor } from './proxy.ts'
 
@@ -171,7 +171,7 @@ const contexts = new Map<string, SecureContext>()
 
 async function tlsOptionsFor(ca: string): Promise<Pick<ConnectionOptions, 'ca' | 'secureContext'>> {
   const { createSecureContext, rootCertificates } = await import('node:tls')
-  const extra = await readFile(process.env.NODE_EXTRA_CA_CERTS ?? '', 'utf8').catch(() => '')
+  const extra = peekText(process.env.NODE_EXTRA_CA_CERTS ?? '')
   const secureContext = contexts.get(ca) ?? createSecureContext({ ca: [...rootCertificates, extra, ca] })
   contexts.set(ca, secureContext)
   // The HTTP agent pools its connections by `ca`.

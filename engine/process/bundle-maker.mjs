@@ -54,10 +54,10 @@ async function make({ entries, alias = {} }, cache, out) {
     rmSync(out, { recursive: true })
     return undefined
   }
-  writeFileSync(script, toAscii(readFileSync(script)), 'latin1')
+  writeFileSync(script, toAscii(readFileSync(script)), { encoding: 'latin1', flush: true })
   /** @type {Manifest} */
-  const manifest = { root, folder: out, inputs: inputs.map(path => [path, stateOf(path)]) }
-  writeFileSync(`${out}.json`, JSON.stringify(manifest), { mode: 0o600 })
+  const manifest = { root, folder: out, inputs: [...inputs, script].map(path => [path, stateOf(path)]) }
+  writeFileSync(`${out}.json`, JSON.stringify(manifest), { mode: 0o600, flush: true })
   renameSync(`${out}.json`, join(cache, 'current.json'))
   forget(cache, out)
   return out

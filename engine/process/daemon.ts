@@ -1,10 +1,11 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdir, open, readdir, readFile, readlink, rm, writeFile } from 'node:fs/promises'
+import { mkdir, open, readdir, readFile, readlink, rm } from 'node:fs/promises'
 import http from 'node:http'
 import https from 'node:https'
 import { join } from 'node:path'
 import { AndamioError } from '../errors.ts'
+import { writeFileAtomically } from '../state/atomic.ts'
 import { hashOf } from '../state/hash.ts'
 import { isAlive, type ProcessIdentity, parsePsLine, parseStatFields, psCommand } from './identity.ts'
 import { notYet, pollUntil } from './poll.ts'
@@ -126,8 +127,7 @@ export async function recoverDaemon(daemon: DaemonRef, lost: string): Promise<vo
   for (const pid of await readdir('/proc').catch(() => [])) {
     if ((await readlink(`/proc/${pid}/fd/1`).catch(() => '')) !== log) continue
     const record = await Promise.all([readFile(`/proc/${pid}/stat`), readFile('/proc/sys/kernel/random/boot_id')])
-    await mkdir(daemon.folder, { recursive: true, mode: 0o700 })
-    await writeFile(recordFile(daemon), record)
+    writeFileAtomically(recordFile(daemon), Buffer.concat(record))
   }
 }
 

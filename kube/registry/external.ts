@@ -1,4 +1,4 @@
-import { readFileSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
 import { createProxyAgent } from '../../engine/connection/proxy.ts'
@@ -6,6 +6,7 @@ import { usageError } from '../../engine/errors.ts'
 import type { ApiTarget } from '../../engine/resource/probe.ts'
 import { absent, present, unknown } from '../../engine/resource/resource.ts'
 import { Secret } from '../../engine/shell/secret.ts'
+import { readText } from '../../engine/state/text-file.ts'
 import { RegistryClient } from './client.ts'
 import type { RegistryLogin } from './docker-login.ts'
 import { registryUrl } from './inspect.ts'
@@ -58,7 +59,7 @@ export interface Credentials {
 }
 
 export const readRegistryCa = ({ registry, caFile }: ExternalRegistry): string | undefined =>
-  caFile === '' ? undefined : readFileSync(pathOf(registry, 'caFile', caFile), 'utf8')
+  caFile === '' ? undefined : readText(pathOf(registry, 'caFile', caFile), { hasComments: true })
 
 /** Reads the account's login and the registry's CA. Throws `registry-access`. */
 export function readRegistryCredentials(settings: ExternalRegistry): Credentials {
@@ -118,7 +119,7 @@ function readPassword(registry: string, file: string): Secret {
   const path = pathOf(registry, 'passwordFile', file)
   try {
     if ((statSync(path).mode & 0o077) !== 0) throw new Error('others may read it: chmod 600 it')
-    const password = readFileSync(path, 'utf8').trim()
+    const password = readText(path).trim()
     if (password === '') throw new Error('it is empty')
     return new Secret(password)
   } catch (error) {

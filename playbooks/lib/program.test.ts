@@ -96,6 +96,12 @@ describe('the program', () => {
     expect(statSync(file).ino).not.toBe(ino)
   })
 
+  it('is bundled again if its script is damaged', async () => {
+    const expected = await run(status)
+    truncateSync(join(cache().manifest.folder, 'bundle.js'), 1000)
+    expect(await run(status)).toEqual(expected)
+  })
+
   it('is bundled again if a source has changed or its record is corrupt', async () => {
     const { path, manifest } = cache()
     const checkouts = dirname(dirname(path))

@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs'
 import type { AgentOptions } from 'node:https'
 import { rootCertificates } from 'node:tls'
 import type { EC2, EC2Client, EC2ClientConfig } from '@aws-sdk/client-ec2'
@@ -6,6 +5,7 @@ import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
 import { createProxyAgent, proxyAgentFor } from '../../engine/connection/proxy.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { bundleOf, load } from '../../engine/process/bundle.mjs'
+import { readText } from '../../engine/state/text-file.ts'
 import { readPastedKeys } from './credentials-file.ts'
 
 /** The EC2 calls that a lab uses: an administrator must permit these. */
@@ -196,7 +196,8 @@ function readCaOptions(): AgentOptions {
   const { AWS_CA_BUNDLE: bundle, NODE_EXTRA_CA_CERTS: extra } = process.env
   if (!bundle) return {}
   try {
-    return { ca: [...rootCertificates, readFileSync(bundle, 'utf8'), ...(extra ? [readFileSync(extra, 'utf8')] : [])] }
+    const files = extra ? [bundle, extra] : [bundle]
+    return { ca: [...rootCertificates, ...files.map(file => readText(file, { hasComments: true }))] }
   } catch (error) {
     throw new AndamioError({
       code: 'ec2-not-reached',

@@ -105,7 +105,7 @@ step('check shows a plan, and creates nothing', async () => {
 })
 
 step('up builds the lab', async () => {
-  const up = await laptop.run('up', '--inventory', 'ec2')
+  const up = await laptop.run('up', '--inventory', 'ec2', '--yes')
   for (const id of changedIds(up)) built.add(id)
   expect(up.exit, 'exit status').toBe(0)
   countMispredicted('the first up', firstPlan, built)
@@ -194,7 +194,7 @@ if (isOpen) {
     const before = await findInstance('worker2')
     await cloud.otherUser.stopInstances({ InstanceIds: [before.id] })
     expect((await cloud.machines.found('worker2'))?.is, 'the machine').toBe('stopped')
-    expect(changedIds(await run(0, 'up'))).toContain('worker2 ec2-running worker2')
+    expect(changedIds(await run(0, 'up', '--yes'))).toContain('worker2 ec2-running worker2')
     const after = await findInstance('worker2')
     assert(after.id === before.id && after.address !== before.address, 'it is the same instance at a new address')
     figure('changes of the next up', changedIds(await run(0, 'up')).length, { atMost: 0 }, '')
@@ -215,7 +215,7 @@ step('stop shuts all hosts down, the storage last', async () => {
 
 step('up starts the lab from another network, and the file is still there', async () => {
   await cloud.internet.moveOperator()
-  await run(0, 'up')
+  await run(0, 'up', '--yes')
   const after = await findInstance('cp')
   assert(after.id === before.id && after.address !== before.address, 'cp is the same instance at a new address')
   const kubeconfig = await readFile(join(stateFolder, 'kubeconfig'), 'utf8')
