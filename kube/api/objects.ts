@@ -1,13 +1,5 @@
-import type * as apps from 'kubernetes-types/apps/v1.js'
-import type * as autoscaling from 'kubernetes-types/autoscaling/v2.js'
-import type * as batch from 'kubernetes-types/batch/v1.js'
-import type * as coordination from 'kubernetes-types/coordination/v1.js'
-import type * as core from 'kubernetes-types/core/v1.js'
-import type * as discovery from 'kubernetes-types/discovery/v1.js'
-import type * as networking from 'kubernetes-types/networking/v1.js'
-import type * as policy from 'kubernetes-types/policy/v1.js'
-import type * as storage from 'kubernetes-types/storage/v1.js'
 import type { Json } from '../../engine/report/events.ts'
+import type * as schema from './schema.ts'
 
 /** The metadata of an object in a manifest or a response. Unlike in the API's schema, it always has a name. */
 export interface ObjectMeta {
@@ -59,27 +51,27 @@ type DeepReadonly<T> = T extends object ? { readonly [field in keyof T]: DeepRea
 /** An object of the API's schema as the server sends it: with a name, and with `spec` and `status` if its kind has them. */
 type Served<T> = KubeObject & DeepReadonly<Omit<T, keyof KubeObject> & Required<Pick<T, keyof T & ('spec' | 'status')>>>
 
-export type ConfigMap = Served<core.ConfigMap>
-export type CronJob = Served<batch.CronJob>
-export type Deployment = Served<apps.Deployment>
-export type EndpointSlice = Served<discovery.EndpointSlice>
-export type Event = Served<core.Event>
-export type HorizontalPodAutoscaler = Served<autoscaling.HorizontalPodAutoscaler>
-export type Ingress = Served<networking.Ingress>
-export type Job = Served<batch.Job>
-export type Lease = Served<coordination.Lease>
-export type Node = Served<core.Node>
-export type PersistentVolume = Served<core.PersistentVolume>
-export type PersistentVolumeClaim = Served<core.PersistentVolumeClaim>
-export type Pod = Served<core.Pod> & { readonly status: { readonly phase: string } }
-export type PodDisruptionBudget = Served<policy.PodDisruptionBudget>
-export type Service = Served<core.Service>
-export type StorageClass = Served<storage.StorageClass>
+export type ConfigMap = Served<schema.ConfigMap>
+export type CronJob = Served<schema.CronJob>
+export type Deployment = Served<schema.Deployment>
+export type EndpointSlice = Served<schema.EndpointSlice>
+export type Event = Served<schema.Event>
+export type HorizontalPodAutoscaler = Served<schema.HorizontalPodAutoscaler>
+export type Ingress = Served<schema.Ingress>
+export type Job = Served<schema.Job>
+export type Lease = Served<schema.Lease>
+export type Node = Served<schema.Node>
+export type PersistentVolume = Served<schema.PersistentVolume>
+export type PersistentVolumeClaim = Served<schema.PersistentVolumeClaim>
+export type Pod = Served<schema.Pod> & { readonly status: { readonly phase: string } }
+export type PodDisruptionBudget = Served<schema.PodDisruptionBudget>
+export type Service = Served<schema.Service>
+export type StorageClass = Served<schema.StorageClass>
 
-export type Condition = DeepReadonly<core.PodCondition>
-export type ContainerStatus = DeepReadonly<core.ContainerStatus>
-export type JobSpec = DeepReadonly<batch.JobSpec>
-export type Taint = DeepReadonly<core.Taint>
+export type Condition = DeepReadonly<schema.PodCondition>
+export type ContainerStatus = DeepReadonly<schema.ContainerStatus>
+export type JobSpec = DeepReadonly<schema.JobSpec>
+export type Taint = DeepReadonly<schema.Taint>
 
 /** Identifies one object. */
 export interface ObjectRef {

@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { SubjectAccessReviewSpec } from 'kubernetes-types/authorization/v1.js'
 import type { ApiClient } from './client.ts'
 import { ApiRefusal, isAlreadyExists, isNotFound, isUnknownKind } from './errors.ts'
 import { builtInKinds, groupPath, pathOf, type ServedKind } from './kinds.ts'
 import type { AnyObject, KindRef, KubeObject, ObjectRef, Pod } from './objects.ts'
+import type { SubjectAccessReviewSpec } from './schema.ts'
 
 /** Field manager of the fields that we apply. */
 export const fieldManager = 'andamio'
