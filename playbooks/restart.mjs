@@ -15,6 +15,7 @@ await command('restart', {
   steps: ({ internal, deletePods, play, cluster, roles }, { args }) => [
     internal.needCluster(),
     internal.askToAdopt(),
+    internal.prepareAppVolumes(),
     internal.locateHostPaths(),
     deletePods(args.system ?? ''),
     internal.credentials(),

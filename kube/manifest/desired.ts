@@ -7,7 +7,7 @@ import { keepRunningBuilds } from './built-images.ts'
 import type { Catalog, ClusterIps, Declared } from './catalog.ts'
 import { hasForeignProvisioner, hasVolumeOf, keepClasses } from './claim-classes.ts'
 import { findFormerServers, runsDatabase } from './databases.ts'
-import { fileNodeOf, staysPut, usesHostPort, withFileNode } from './file-nodes.ts'
+import { fileNodeOf, staysPut, usesHostPort, withFileNode, withNodeOfNeighbours } from './file-nodes.ts'
 import { findAbandonedFields } from './kubectl-fields.ts'
 import { withField } from './normalize.ts'
 import {
@@ -56,7 +56,8 @@ export async function readDesired(
   if (revisions instanceof Late) return [live, revisions]
   const path = [...(podTemplatePath(content) ?? []), 'metadata', 'annotations', configAnnotation]
   const revised = revisions === '' ? content : withField(content, path, revisions)
-  const object = live ? keepClasses(revised, live, name => isServedClass(catalog, name)) : revised
+  const placed = withNodeOfNeighbours(revised, live, catalog)
+  const object = live ? keepClasses(placed, live, name => isServedClass(catalog, name)) : placed
   const raised = raiseToMinReplicas(catalog, object, live)
   const scaled =
     raised || !live

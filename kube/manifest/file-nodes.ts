@@ -1,11 +1,14 @@
 /** Ties a workload to the node that has the files of its hostPath. lab/steps/storage/host-paths.ts finds that node. */
 import { defineFact } from '../../engine/play/roles/fact.ts'
 import { kindOf } from '../api/kinds.ts'
-import type { AnyObject, KubeObject } from '../api/objects.ts'
+import { type AnyObject, type KubeObject, keyOf, refOf } from '../api/objects.ts'
+import { volumeKind } from '../nodes/data.ts'
+import type { Catalog } from './catalog.ts'
 import { storesOf } from './mounts.ts'
 import { withField } from './normalize.ts'
+import { fieldSetPath, wasApplied } from './ownership.ts'
 import { fieldAt } from './read/parsed.ts'
-import { podSpecOf, podTemplatePath, valuesAt } from './references.ts'
+import { podSpecOf, podTemplatePath, referencesOf, stringsAt, valuesAt } from './references.ts'
 import { hostnameLabel, mappingAt } from './selectors.ts'
 
 /** The names of nodes, by the keys of workloads. */
@@ -58,4 +61,29 @@ export function withFileNode(workload: AnyObject, node: string | undefined): Any
     [...template, 'metadata', 'annotations', fileNodeAnnotation],
     [...template, 'spec', 'nodeSelector', hostnameLabel],
   ].reduce((object, path) => withField(object, path, node), workload)
+}
+
+const selectedNodePath = ['metadata', 'annotations', 'volume.kubernetes.io/selected-node']
+
+/**
+ * A new claim gets its volume on the node of its first pod. If another pod mounts it together with a local volume of the
+ * manifests, it has to be on the node of that volume.
+ */
+export function withNodeOfNeighbours(claim: AnyObject, live: AnyObject | undefined, catalog: Catalog): AnyObject {
+  if (kindOf(claim) !== 'PersistentVolumeClaim') return claim
+  if (live)
+    return wasApplied(live, fieldSetPath(...selectedNodePath))
+      ? withField(claim, selectedNodePath, fieldAt(live, selectedNodePath))
+      : claim
+  if (stringsAt(claim, 'spec.volumeName', 'spec.storageClassName').length > 0) return claim
+  const [node] = catalog.objects
+    .map(({ object }) => referencesOf(object).filter(({ kind }) => kind === claim.kind))
+    .filter(claims => claims.some(ref => keyOf(ref) === keyOf(refOf(claim))))
+    .flat()
+    .flatMap(ref => stringsAt(catalog.find(ref)?.object, 'spec.volumeName'))
+    .flatMap(name => catalog.find({ ...volumeKind, name })?.object ?? [])
+    .flatMap(volume => valuesAt(volume, 'spec.nodeAffinity.required.nodeSelectorTerms.matchExpressions'))
+    .filter(rule => stringsAt(rule, 'key', 'operator').join() === `${hostnameLabel},In`)
+    .flatMap(rule => stringsAt(rule, 'values'))
+  return node ? withField(claim, selectedNodePath, node) : claim
 }

@@ -16,11 +16,13 @@ export type AppSystem = AnySystem & {
   readonly filledFolders?: readonly FilledFolder[]
 }
 
-/** The folder of a volume on a node, which starts as a copy of a folder on this machine. */
+/** The folder of a volume on a node, which starts as a copy of a folder or a file on this machine. */
 export interface FilledFolder {
   readonly host: string
   readonly path: string
   readonly from: string
+  /** Whether it gets later edits too. A database's files cannot be merged. */
+  readonly isSynced: boolean
 }
 
 /** `port`, or the next higher one that neither an app nor `reserved` has. */

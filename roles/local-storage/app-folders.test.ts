@@ -47,10 +47,10 @@ describe('on a host', () => {
     expect((await run('stat -c %a /mnt/new /mnt/new/files /mnt/kept')).split(/\s+/, 3)).toEqual(['755', '777', '700'])
   })
 
-  test('a volume is filled once, on its own node', async () => {
+  test('a volume is filled on its own node', async () => {
     const [path, from] = ['/mnt/volumes/shop.files', writeFolder({ 'customers/list.csv': 'Ana' })]
     execFileSync('mkfifo', [join(from, 'left-by-a-program')])
-    const filled = [{ host: 'worker1', path, from }]
+    const filled = [{ host: 'worker1', path, from, isSynced: true }]
     expect(foldersFor([volumeAt(path)], filled, 'worker2')).toEqual([])
     await runAsPredicted(root(), ...foldersFor([volumeAt(path)], filled))
     const file = join(path, 'customers/list.csv')
@@ -62,13 +62,13 @@ describe('on a host', () => {
   test('a source that is a link gives the files behind it', async () => {
     const app = writeFolder({ 'seed-2027/list.csv': 'Ana' })
     symlinkSync('seed-2027', join(app, 'data'))
-    const filled = [{ host: 'worker1', path: '/mnt/volumes/shop.linked', from: join(app, 'data') }]
+    const filled = [{ host: 'worker1', path: '/mnt/volumes/shop.linked', from: join(app, 'data'), isSynced: true }]
     await runAsPredicted(root(), ...foldersFor([], filled))
     expect(await run('cat /mnt/volumes/shop.linked/list.csv')).toBe('Ana')
   })
 
   test('a volume whose source is missing starts empty', async () => {
-    const filled = [{ host: 'worker1', path: '/mnt/volumes/shop.none', from: '/nonexistent' }]
+    const filled = [{ host: 'worker1', path: '/mnt/volumes/shop.none', from: '/nonexistent', isSynced: true }]
     await runAsPredicted(root(), ...foldersFor([], filled))
     expect(await run('ls -A /mnt/volumes/shop.none')).toBe('')
   })

@@ -1,18 +1,17 @@
-/** The folders that the volumes of apps need on a worker. One that exists is never changed. */
-import { existsSync, realpathSync } from 'node:fs'
-import { dirname, resolve } from 'node:path/posix'
-import { type CreateStats, create, type ReadEntry } from 'tar'
+/** The folders that the volumes of apps need on a worker. */
+import { resolve } from 'node:path/posix'
 import type { RoleView } from '../../engine/play/roles/role.ts'
 import { type AnyResource, absent, present, type Resource } from '../../engine/resource/resource.ts'
 import { compare } from '../../engine/resources/content.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { kindOf } from '../../kube/api/kinds.ts'
 import type { AnyObject } from '../../kube/api/objects.ts'
-import { fieldAt, showPath } from '../../kube/manifest/read/parsed.ts'
+import { fieldAt } from '../../kube/manifest/read/parsed.ts'
 import { containerFields, fieldsAt, podSpecOf, stringsAt, valuesAt } from '../../kube/manifest/references.ts'
 import { isDataFolder } from '../../kube/nodes/data.ts'
-import type { AppSystem, FilledFolder } from '../../kube/systems/app-ports.ts'
+import type { AppSystem } from '../../kube/systems/app-ports.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
+import { filledFolder } from './filled-folder.ts'
 
 /** For all apps, or for one. */
 export function appFoldersOnNode(view: RoleView, only?: string): readonly AnyResource[] {
@@ -48,8 +47,8 @@ function listWrittenFolders(object: AnyObject): readonly string[] {
   })
 }
 
-/** Only the absence of the path is a difference: its owner, mode and content are the app's. */
-const newFolder = (path: string, attributes: Readonly<Record<string, string>>): Omit<Resource<true>, 'apply'> => ({
+/** Only the absence of the path is a difference: its owner, mode and content are the app's. A pod may run as any user. */
+const openFolder = (path: string): Resource<true> => ({
   kind: 'directory',
   id: path,
   probe: {
@@ -58,36 +57,8 @@ const newFolder = (path: string, attributes: Readonly<Record<string, string>>): 
     script: () => sh`if [ -e ${path} ] || [ -L ${path} ]; then echo exists; fi`,
     parse: output => (output.trim() === '' ? absent : present(true)),
   },
-  diff: current => (current.is === 'absent' ? compare({ type: 'directory', mode: '0777', ...attributes }, {}) : []),
-})
-
-/** A pod may run as any user. */
-const openFolder = (path: string): Resource<true> => ({
-  ...newFolder(path, {}),
+  diff: current => (current.is === 'absent' ? compare({ type: 'directory', mode: '0777' }, {}) : []),
   async apply(on) {
     await on.run(sh`umask 022; mkdir -p -m 0777 -- ${path}`, { what: `create ${path}` })
-  },
-})
-
-const uploadSeconds = 3600
-
-/** It gets its name only when it is complete, so an interrupted upload starts again. */
-const filledFolder = ({ path, from }: FilledFolder): Resource<true> => ({
-  ...newFolder(path, existsSync(from) ? { from: showPath(from) } : {}),
-  async apply(on) {
-    const partial = `${dirname(path)}/.partial`
-    const what = `fill ${path}`
-    // The parent keeps the host's other users away from the volumes.
-    await on.run(sh`install -d -m 0700 ${dirname(path)}; rm -rf ${partial}; mkdir ${partial}`, { what })
-    if (existsSync(from)) {
-      on.waiting(what, uploadSeconds)
-      // A database leaves its socket in its folder.
-      const filter = (_: string, stat: CreateStats | ReadEntry): boolean =>
-        'isFile' in stat && (stat.isFile() || stat.isDirectory() || stat.isSymbolicLink())
-      const stdin = () => create({ cwd: realpathSync(from), strict: true, filter }, ['.'])
-      await on.run(sh`tar -x --no-same-owner -C ${partial}`, { what, stdin, timeoutSeconds: uploadSeconds })
-    }
-    const finish = sh`chmod -R a+rwX,u-s,g-s ${partial}; sync -f ${partial}; mv -T ${partial} ${path}`
-    await on.run(finish, { what, timeoutSeconds: uploadSeconds })
   },
 })

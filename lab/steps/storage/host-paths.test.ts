@@ -6,8 +6,9 @@ import { Late } from '../../../engine/resource/late.ts'
 import { present, unknown } from '../../../engine/resource/resource.ts'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { type AnyObject, keyOf, type ObjectRef, type Pod, refOf } from '../../../kube/api/objects.ts'
+import { Catalog } from '../../../kube/manifest/catalog.ts'
 import { type Desired, readDesired } from '../../../kube/manifest/desired.ts'
-import { withFileNode } from '../../../kube/manifest/file-nodes.ts'
+import { withFileNode, withNodeOfNeighbours } from '../../../kube/manifest/file-nodes.ts'
 import { findCause } from '../../../kube/manifest/pod-failures/cause.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { podSpecOf } from '../../../kube/manifest/references.ts'
@@ -185,6 +186,17 @@ test('a finished Job does not run again for its node, but gets it when it is rep
   const seed = job('seed', mounting(at('/data')))
   const { desired } = await plan([seed], { live: [seed], files: ['worker2/data/a'] })
   expect(desired.map(({ object, replacement }) => [object, replacement].map(nodeOf))).toEqual([[undefined, 'worker2']])
+})
+
+test('a new claim goes to the node of a local volume that the same pod mounts', () => {
+  const volumes = ['fixed', 'new'].map(name => ({ name, ...ofClaim(name) }))
+  const objects = [claim('new'), claim('other'), claim('fixed', { volumeName: 'v' }), volume('v', onWorker3)]
+  const documents = documentsOf([...objects, deployment('web', { pod: { volumes } })])
+  const catalog = new Catalog('test', [{ name: 'shop', documents }])
+  const claims = catalog
+    .ofKind('PersistentVolumeClaim')
+    .map(({ object }) => withNodeOfNeighbours(object, undefined, catalog))
+  expect(claims.map(({ metadata }) => Object.values(metadata.annotations ?? {}))).toEqual([['worker3'], [], []])
 })
 
 test('a pod that waits for its node says so', () => {

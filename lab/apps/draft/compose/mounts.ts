@@ -1,10 +1,13 @@
 /** Converts what a Compose service mounts: data into claims, and files into ConfigMaps and Secrets. */
-import { accessSync, constants, existsSync, readdirSync, statSync } from 'node:fs'
+import { existsSync, readdirSync, statSync } from 'node:fs'
 import { basename, extname, join, relative, resolve } from 'node:path'
 import type { Container, Volume, VolumeMount } from 'kubernetes-types/core/v1.js'
+import { maybeSecretFile, readSmallFile } from '../../../../engine/archive/secret-files.ts'
 import { quote } from '../../../../engine/shell/quote.ts'
 import { isFolder } from '../../../../kube/images/context.ts'
 import { showPath } from '../../../../kube/manifest/read/parsed.ts'
+import { isDataFolder } from '../../../../kube/nodes/data.ts'
+import { listSource } from '../../../../roles/local-storage/source-files.ts'
 import { dataFolderOf } from '../../check/databases.ts'
 import { isInside, listProjectFiles } from '../../read/project.ts'
 import type { Mount } from './config.ts'
@@ -83,22 +86,32 @@ const inMemory = { emptyDir: { medium: 'Memory' } }
 function convertMount(mount: Mount, scope: ServiceContext): MountResult | typeof intoImage {
   const { type, source, target, volume } = mount
   if (type === 'tmpfs') return inMemory
-  // Such a volume only keeps a bind mount from hiding the image's node_modules. An empty claim would hide it too.
-  if (scope.service.build && /\/(node_modules|\.?venv|vendor)\/?$/.test(target)) return undefined
+  if (keepsImageFiles(mount, scope)) return undefined
   if (type === 'bind') return convertBind(mount, scope)
   if (type !== 'volume') return `mounts of the type ${type} are not carried over`
-  if (!source && dataFolder.test(target))
-    return { persistentVolumeClaim: { claimName: scope.addClaim(`${scope.name}${target}`) } }
-  if (!source) return 'the volume has no name, so what is written there is lost with the pod'
+  if (!source) return { persistentVolumeClaim: { claimName: scope.addClaim(`${scope.name}${target}`) } }
   const { external, driver_opts } = scope.project.volumes?.[source] ?? {}
   if (external || driver_opts) scope.warn(`the volume ${source} becomes a new, empty claim`)
   return { persistentVolumeClaim: { claimName: scope.addClaim(source) }, subPath: volume?.subpath }
 }
 
+const packages = /\/(node_modules|\.?venv|vendor)\/?$/
+const buildOutput = /\/(\.(next|nuxt|angular|svelte-kit)|dist|_?build|target|bin|obj|deps|__pycache__)\/?$/
+
+/** Such a volume only keeps mounted sources from hiding what the build has made. A claim would hide the next build's. */
+function keepsImageFiles({ source, target }: Mount, scope: ServiceContext): boolean {
+  const { build, volumes = [] } = scope.service
+  const outer = volumes.filter(
+    other => other.type === 'bind' && other.target !== target && isInside(target, other.target),
+  )
+  if (!build || outer.some(other => isWritten(other, scope))) return false
+  return packages.test(target) || (!source && outer.length > 0 && buildOutput.test(target))
+}
+
 const dataFolder =
   /^\/(var\/lib\/[^/]+|var\/(log|opt)(\/.*)?|(data|bitnami)(\/.*)?)\/?$|(data|\b(uploads?|logs?|storage|media))\/?$/
 
-/** Docker fills a new volume from the image's files at the mount path. For built images, an init container does so. */
+/** Docker fills a new volume from the image's files at the mount path. An init container does so. */
 export function seedVolumes(
   scope: ServiceContext,
   image: string,
@@ -106,10 +119,12 @@ export function seedVolumes(
 ): readonly Container[] {
   const { volumes = [] } = scope.service
   const dockerfileInfo = inspectDockerfile(scope)
-  const isVolume = (path: string) =>
-    volumes.some(({ type, target }) => type === 'volume' && target === path && !dataFolder.test(target))
+  // A pulled image may have no shell, so it is asked only for an anonymous volume, which is meant to show its files.
+  const isSeeded = ({ type, source, target }: Mount): boolean =>
+    type === 'volume' && !dataFolder.test(target) && (dockerfileInfo !== undefined || !source)
   const seeded = mounts.filter(
-    ({ mountPath, subPath }) => subPath === sqliteSubPath || (dockerfileInfo && isVolume(mountPath)),
+    ({ mountPath, subPath }) =>
+      subPath === sqliteSubPath || volumes.some(mount => mount.target === mountPath && isSeeded(mount)),
   )
   if (seeded.length === 0) return []
   const froms = dockerfileInfo?.instructions.filter(({ name }) => name === 'FROM') ?? []
@@ -135,65 +150,74 @@ export function seedVolumes(
 }
 
 function convertBind(mount: Mount, scope: ServiceContext): MountResult | typeof intoImage {
-  const { source = '', target, read_only } = mount
+  const { source = '', read_only } = mount
   if (/(docker|podman)\.sock$/.test(source))
     return 'nodes run containerd and have no Docker socket, so whatever needs it will not work'
-  const isData = !read_only && dataFolder.test(target)
-  if (!isInside(source, scope.root) && !isData) return `${source} is outside of the project`
-  if (existsSync(source) ? !isFolder(source) : /^\.(?!d$)/.test(extname(`x${basename(target)}`)) && !isData) {
-    const isWritten = !read_only && (sqliteFile.test(source) || source.endsWith('.log'))
-    return isWritten || !fitsConfigMap([source]) ? intoImage : mountFile(source, scope)
-  }
-  const isEmpty = () => listProjectFiles(source).every(file => basename(file).startsWith('.git'))
   // One service may only read what another one writes.
-  const isWrittenData = Object.values(scope.project.services)
-    .flatMap(({ volumes = [] }) => volumes)
-    .some(other => other.source === source && holdsData(other, scope))
-  if (isWrittenData || isEmpty()) return convertDataFolder(mount, scope)
-  if (isSourceMount(mount, scope))
+  const hasWriter = Object.values(scope.project.services).some(service =>
+    service.volumes?.some(other => other.source === source && isWritten(other, { ...scope, service })),
+  )
+  if (hasWriter) return convertWritten(mount, scope)
+  if (!isInside(source, scope.root)) return `${source} is outside of the project`
+  if (isFileMount(mount)) {
+    const isNewData = !read_only && (sqliteFile.test(source) || source.endsWith('.log'))
+    return isNewData || !fitsConfigMap([source]) ? intoImage : mountFile(source, scope)
+  }
+  if (listProjectFiles(source).every(file => basename(file).startsWith('.git'))) return convertWritten(mount, scope)
+  if (isSourceMount(mount, scope) && hasProgram(source))
     return `the image has its own copy of ${showPath(source)}, and what is written there is lost with the pod`
   const paths = readdirSync(source).map(name => join(source, name))
   const isFlat = paths.every(path => !isFolder(path) && keyOf(path) === basename(path))
   return isFlat && isOnlyRead(mount) && fitsConfigMap(paths) ? mountFiles(source, paths, [source], scope) : intoImage
 }
 
-const codeFolder = /^(src|apps?|code|html|www|public|dist|build|static|templates|conf(ig|\.d)?)$/
-const codeFile =
-  /(^|\/)(Dockerfile|Makefile|Gemfile|package\.json)$|\.([cm]?[jt]sx?|vue|py|php|rb|go|rs|java|jar|cs|c|cpp|sh|html|s?css|conf|cnf|ini|toml|ya?ml)$/
+const isFileMount = ({ source = '', target }: Mount): boolean =>
+  existsSync(source) ? !isFolder(source) : /^\.(?!d$)/.test(extname(`x${basename(target)}`)) && !dataFolder.test(target)
 
-const isOnlyRead = ({ read_only = false, target }: Mount): boolean =>
-  read_only || /^\/(etc|docker-entrypoint)/.test(target) || /cert|ssl|tls|secret/.test(target)
+const programFile =
+  /(^|\/)(Dockerfile|Makefile|Gemfile|package\.json)$|\.([cm]?[jt]sx?|vue|svelte|py|php|rb|go|rs|java|kt|jar|cs|c|cpp|exs?|sh|html|s?css)$/
+const hasProgram = (folder: string): boolean => listProjectFiles(folder).some(file => programFile.test(file))
 
-/** Code has to follow each edit, and data has to outlive the pod. What is not plainly code counts as data. */
-function holdsData(mount: Mount, { root }: ServiceContext): boolean {
-  const { source = '', target, read_only } = mount
-  if (!read_only && dataFolder.test(target)) return true
-  if (isOnlyRead(mount) || source === root) return false
-  if (/^(data|files|uploads?|storage|media)$/i.test(basename(source))) return true
-  if ([source, target].some(path => codeFolder.test(basename(path)))) return false
-  return !listProjectFiles(source).some(file => codeFile.test(file))
+const settingsFile = /lock|config|requirements|^\.|\.(conf|cnf|ini|toml|ya?ml|properties|sql|template)$/
+
+/** Where the usual servers have their settings and pages, which they only read. */
+const serverFiles =
+  /^\/(docker-entrypoint|(usr\/(local|share)\/)?(etc\/)?(nginx|apache2|httpd|haproxy|caddy|php|prometheus|grafana|mysql|redis|ssl)(\/|$))/
+
+const isOnlyRead = ({ read_only = false, target }: Mount): boolean => read_only || serverFiles.test(target)
+
+/** Whether a container may write to a bind mount. All may, except the settings of servers and a build's own source. */
+function isWritten(mount: Mount, scope: ServiceContext): boolean {
+  const { type, source = '', target } = mount
+  if (type !== 'bind' || isOnlyRead(mount)) return false
+  if (isFileMount(mount)) return existsSync(source) && isInside(source, scope.root) && isDataFile(mount, scope)
+  if (dataFolder.test(target) || /^(data|files|uploads?|storage|media)$/i.test(basename(source))) return true
+  const context = scope.service.build?.context
+  if (!isInside(source, scope.root)) return isDataFolder(source) && context === undefined
+  const isOfBuild = isSourceMount(mount, scope) || (context !== undefined && isInside(source, context))
+  return !(isOfBuild && hasProgram(source))
 }
+
+const isDataFile = ({ source = '', target }: Mount, scope: ServiceContext): boolean =>
+  !target.startsWith('/etc/') &&
+  ![programFile, settingsFile].some(pattern => pattern.test(basename(source))) &&
+  !isConfidential(source, scope)
 
 /** A database's container leaves a folder that only its own user can read. */
-function hasReadableFiles(folder: string): boolean {
-  try {
-    const entries = readdirSync(folder, { recursive: true, withFileTypes: true }).filter(entry => entry.isFile())
-    for (const { parentPath, name } of entries) accessSync(join(parentPath, name), constants.R_OK)
-    return entries.some(({ name }) => !name.startsWith('.git'))
-  } catch {
-    return false
-  }
+function convertWritten({ source = '', target }: Mount, scope: ServiceContext): MountResult {
+  const isFilled = isInside(source, scope.root) && listSource(source).unreadable.length === 0
+  if (!isFilled)
+    scope.warn(`${target} is on a claim, which starts empty and is not synchronized with ${showPath(source)}`)
+  else scope.warn(`${target} is on a claim, which starts with a copy of ${showPath(source)}; nothing is copied back`)
+  const subPath = existsSync(source) && !isFolder(source) ? basename(source) : undefined
+  return { persistentVolumeClaim: { claimName: scope.addClaim(source, { isFilled }) }, subPath }
 }
 
-function convertDataFolder({ source = '', target }: Mount, scope: ServiceContext): MountResult {
-  const isFilled = source !== scope.root && isInside(source, scope.root) && hasReadableFiles(source)
-  scope.warn(
-    isFilled
-      ? `${target} is on a claim, which starts with a copy of ${showPath(source)} and is not synchronized with it`
-      : `${target} is on a claim, which starts empty and is not synchronized with ${showPath(source)}`,
+const isConfidential = (path: string, { root }: ServiceContext): boolean =>
+  maybeSecretFile(
+    `/${relative(root, path)}`,
+    statSync(path, { throwIfNoEntry: false })?.isFile() ? readSmallFile(path) : undefined,
   )
-  return { persistentVolumeClaim: { claimName: scope.addClaim(source, { isFilled }) } }
-}
 
 const keyOf = (file: string): string => basename(file).replace(/[^\w.-]/g, '_')
 
@@ -219,8 +243,7 @@ function mountFiles(
 ): Omit<Volume, 'name'> {
   const present = paths.filter(path => statSync(path, { throwIfNoEntry: false })?.isFile())
   const mode = present.some(path => statSync(path).mode & 0o100) && { defaultMode: 0o755 }
-  const confidential = /\.(env|key|pem|p12|jks)\b|secret|passw|credential|token|key\.json|service.?account|\bid_[a-z]/i
-  return isSecret || paths.some(path => confidential.test(relative(scope.root, path)))
+  return isSecret || paths.some(path => isConfidential(path, scope))
     ? { secret: { secretName: scope.addSecretOrConfigMap('secrets', source, { files }), ...mode } }
     : { configMap: { name: scope.addSecretOrConfigMap('configMaps', source, { files }), ...mode } }
 }
