@@ -23,9 +23,10 @@ export interface DialOptions {
   readonly keepaliveSeconds?: number
 }
 
-/** AES-GCM first, because Node has it in native code; nothing with SHA-1, CBC or DSA. */
+/** ML-KEM first, and AES-GCM, because Node has it in native code; nothing with SHA-1, CBC or DSA. */
 const algorithms = {
   kex: [
+    'mlkem768x25519-sha256',
     'curve25519-sha256',
     'curve25519-sha256@libssh.org',
     'ecdh-sha2-nistp256',
@@ -325,7 +326,7 @@ function adviseOnAlgorithm(message: string): { readonly next?: string } {
   if (kind === 'cipher') return { next: add(algorithms.cipher[0], 'Ciphers') }
   if (kind === 'MAC') return { next: add(algorithms.hmac[0], 'MACs') }
   return {
-    next: `andamio has no post-quantum key exchange, and none with SHA-1. ${add(algorithms.kex[0], 'KexAlgorithms')}`,
+    next: `andamio has neither sntrup761 nor SHA-1. ${add(`${algorithms.kex[0]} (OpenSSH 9.9 or later) or ${algorithms.kex[1]}`, 'KexAlgorithms')}`,
   }
 }
 

@@ -180,7 +180,10 @@ test.each([
 })
 
 test.each([
-  ['KexAlgorithms sntrup761x25519-sha512@openssh.com', 'Add curve25519-sha256 to KexAlgorithms'],
+  [
+    'KexAlgorithms sntrup761x25519-sha512@openssh.com',
+    'Add mlkem768x25519-sha256 (OpenSSH 9.9 or later) or curve25519-sha256 to KexAlgorithms',
+  ],
   ['Ciphers aes256-cbc', 'Add aes128-gcm@openssh.com to Ciphers'],
 ])('names the setting to change on a host with only %s', async (setting, next) => {
   const key = makeKey(folder, 'user')
@@ -188,6 +191,15 @@ test.each([
   await expect(logIn({ identityFiles: [key.file] })).rejects.toMatchObject({
     failure: { code: 'unreachable', next: expect.stringContaining(next) },
   })
+})
+
+test('offers a post-quantum key exchange first', async () => {
+  const key = makeKey(folder, 'user')
+  const { sshd, logIn } = await startHost(key, ['LogLevel DEBUG2'])
+  await logIn({ identityFiles: [key.file] })
+  await vi.waitFor(() =>
+    expect(sshd.log).toMatch(/peer client KEXINIT proposal.*\s+.*KEX algorithms: mlkem768x25519-sha256,/),
+  )
 })
 
 test('answers the announcement of the host keys, so that the first command awaits no delayed ACK', async () => {
