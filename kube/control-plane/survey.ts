@@ -7,6 +7,7 @@ import { controlPlaneGroup, proxyPort } from '../api/cluster.ts'
 import { componentsPrefix, type NodePaths, nodePaths } from '../kubeadm/config.ts'
 import { keyNameLine, parseKeyNames } from '../kubeadm/encryption-config.ts'
 import { dryRunRecordPath } from '../kubeadm/render.ts'
+import { parsePodSubnet, podSubnetLine } from '../nodes/pod-network.ts'
 import { defaultServiceSubnet, parseServiceSubnet, serviceSubnetLine } from '../nodes/service-subnet.ts'
 import { filesScript, parseFiles } from '../nodes/target.ts'
 import { describeHealth, type EtcdMember, hasQuorum, nameOf } from './etcd.ts'
@@ -37,6 +38,8 @@ export interface ControlPlaneState extends EtcdData {
   readonly sharedFiles: readonly string[]
   /** From the configuration that we gave kubeadm, or else from the API server's manifest, which users may edit. */
   readonly serviceSubnet?: string | undefined
+  /** From the configuration that we gave kubeadm, or else from the controller manager's manifest. */
+  readonly podSubnet?: string | undefined
 }
 
 export const hostStateScript = (paths: NodePaths = nodePaths()): string => sh`
@@ -44,7 +47,8 @@ for file in ${[...markerFiles(paths), ...sharedFiles]}; do if [ -e "$file" ]; th
 ${raw(etcdDataScript(paths))}
 ${raw(filesScript([paths.ca]))}
 ${raw(filesScript([paths.adminConf], '^  name: |^    server: '))}
-${raw(filesScript([paths.initConfig, `${paths.manifests}/kube-apiserver.yaml`], `^clusterName: |^${componentsPrefix}|${paths.encryption}|${serviceSubnetLine}`))}
+${raw(filesScript([paths.initConfig, `${paths.manifests}/kube-apiserver.yaml`], `^clusterName: |^${componentsPrefix}|${paths.encryption}|${serviceSubnetLine}|${podSubnetLine}`))}
+${raw(filesScript([`${paths.manifests}/kube-controller-manager.yaml`], podSubnetLine))}
 ${raw(filesScript([paths.encryption], keyNameLine))}
 dpkg-query -W -f 'version:\${Version}\n' kubeadm 2>/dev/null || :`
 
@@ -75,6 +79,7 @@ export function parseHostState(output: string, paths: NodePaths = nodePaths()): 
     keys: parseKeyNames(text(paths.encryption)),
     sharedFiles: sharedFiles.filter(exists),
     serviceSubnet: config ? (parseServiceSubnet(config) ?? defaultServiceSubnet) : parseServiceSubnet(apiServer),
+    podSubnet: parsePodSubnet(config) ?? parsePodSubnet(text(`${paths.manifests}/kube-controller-manager.yaml`)),
   }
 }
 

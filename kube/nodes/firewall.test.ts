@@ -13,6 +13,7 @@ const view = {
   groups: ['cluster', 'control-plane'],
   lab: {
     hostsOf: (group: string) => (group === 'cluster' ? ['cp', 'worker1'] : ['cp']),
+    varsOf: (_: string, role: { readonly vars: object }) => role.vars,
     addressOf: (host: string) => new Late(host, () => addresses[host]),
   },
 } as unknown as RoleView

@@ -4,7 +4,7 @@ import { present, type Resource } from '../../engine/resource/resource.ts'
 import { neverApplied } from '../../engine/resources/assertion.ts'
 import { apiAddressOf, controlPlaneGroup } from '../api/cluster.ts'
 import { findDroppingChain, type Packet, readPacketFilter } from './packet-filter.ts'
-import { podSubnet } from './pod-network.ts'
+import { podNetworkOf } from './pod-network.ts'
 
 type FirewallState = {
   /** The host has joined the cluster already. */
@@ -72,7 +72,7 @@ function dropsOf(view: RoleView, output: string): FirewallState['drops'] {
   const nic = new RegExp(` (\\S+) +inet ${address}/`).exec(output)?.[1]
   const drops = [...packetsOf(view, address, nic)].flatMap(([what, packet]) => {
     const found = findDroppingChain(tables, packet)
-    return found ? [[what, { what, ...buildAllowCommands(found, packet) }] as const] : []
+    return found ? [[what, { what, ...buildAllowCommands(found, packet, podNetworkOf(view).subnet) }] as const] : []
   })
   return [...new Map(drops).values()]
 }
@@ -83,12 +83,14 @@ function* packetsOf(
   address?: string,
   nic?: string,
 ): Generator<readonly [string, Packet]> {
+  const { subnet: podSubnet, backend } = podNetworkOf({ lab })
+  const hasTunnel = backend === 'vxlan'
   // Pods reach the API through a Service.
   const toApi = { in: 'cni0', source: podSubnet, protocol: 'tcp', port: 6443, translated: true } as const
   if (groups.includes(controlPlaneGroup))
     yield ['pods to the API, TCP 6443', { ...toApi, hook: 'input', destination: address }]
   const others = lab.hostsOf('cluster').filter(name => name !== host)
-  for (const source of others.flatMap(name => lab.addressOf(name).value ?? []))
+  for (const source of hasTunnel ? others.flatMap(name => lab.addressOf(name).value ?? []) : [])
     yield [
       `the network of the pods from ${source}, UDP 8472`,
       { hook: 'input', in: nic, source, destination: address, protocol: 'udp', port: 8472 },
@@ -96,7 +98,7 @@ function* packetsOf(
   if (others.length === 0) return
   yield ['pods through it', { ...toApi, hook: 'forward', out: nic, destination: apiAddressOf(lab).value }]
   const podToPod = { source: podSubnet, destination: podSubnet, protocol: 'udp', port: 53 } as const
-  yield ['pods through it', { ...podToPod, hook: 'forward', in: 'flannel.1', out: 'cni0' }]
+  yield ['pods through it', { ...podToPod, hook: 'forward', in: hasTunnel ? 'flannel.1' : nic, out: 'cni0' }]
 }
 
 type DroppingChain = NonNullable<ReturnType<typeof findDroppingChain>>
@@ -105,6 +107,7 @@ type DroppingChain = NonNullable<ReturnType<typeof findDroppingChain>>
 function buildAllowCommands(
   { table, chain }: DroppingChain,
   { hook, source, protocol, port }: Packet,
+  podSubnet: string,
 ): { by: string; allow: string[] } {
   const isForwarded = hook === 'forward'
   if (table.name === 'inet firewalld') {

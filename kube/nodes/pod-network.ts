@@ -1,7 +1,36 @@
-/** The pod CIDR. kubeadm gives each node a part of it, and Flannel must use the same CIDR. */
-export const podSubnet = '10.244.0.0/16'
+import type { Resolved, RoleView } from '../../engine/play/roles/role.ts'
+import type { Cidr } from '../../engine/state/subnet.ts'
+import { controlPlaneGroup } from '../api/cluster.ts'
+
+export const defaultPodSubnet: Cidr = '10.244.0.0/16'
+
+/** Name and variables of the role that connects the pods. */
+export const flannelVars = {
+  name: 'flannel',
+  vars: {
+    /** The pod CIDR. kubeadm gives each node a part of it, so it cannot change later. */
+    subnet: defaultPodSubnet,
+    /** `vxlan`, or `host-gw` if all nodes are on one layer 2 network. */
+    backend: 'vxlan',
+    /** MTU of new pods; 0 lets Flannel derive it from the node's interface. */
+    mtu: 0,
+  },
+}
+
+/** The inventory's settings, which all nodes share. */
+export function podNetworkOf({ lab }: Pick<RoleView, 'lab'>): Resolved<typeof flannelVars.vars> {
+  const [host] = [...lab.hostsOf(controlPlaneGroup), ...lab.hostsOf('all')]
+  return host === undefined ? flannelVars.vars : lab.varsOf(host, flannelVars)
+}
+
 /** Each node gets a /24, the default of kube-controller-manager (`--node-cidr-mask-size-ipv4`). */
-export const maxNodes = 256
+export const maxNodesIn = (subnet: Cidr): number => 2 ** (24 - Number(subnet.split('/')[1]))
+
+/** For `grep -E`: the lines that name the pod CIDR in kubeadm's configuration and in the controller manager's manifest. */
+export const podSubnetLine = '^ *(podSubnet: |- --cluster-cidr=)'
+
+export const parsePodSubnet = (text: string): Cidr | undefined =>
+  new RegExp(`${podSubnetLine}([\\d.]+/\\d+)`, 'm').exec(text)?.[2]
 
 /**
  * Shell commands that remove what Flannel and the plugins leave on a former node, because `kubeadm reset` does not. A

@@ -7,7 +7,7 @@ import { inventoryVarsOf, inventoryView, type Role, resolveVars } from '../../en
 import { counted } from '../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
-import { maxNodes, podSubnet } from '../../kube/nodes/pod-network.ts'
+import { maxNodesIn, podNetworkOf } from '../../kube/nodes/pod-network.ts'
 import { desiredVersion } from '../../kube/source.ts'
 import { type AnySystem, systemsFact, type UsedSystem, usedSystems } from '../../kube/systems/system.ts'
 import { endOfLifeWarnings } from '../../kube/versions.ts'
@@ -53,6 +53,8 @@ export function labValidator(
           `node packages are installed on the group cluster, which does not contain ${outside.join(', ')}`,
           `add under groups: cluster: { children: [${controlPlaneGroup}, workers] }`,
         )
+      const { subnet: podSubnet } = podNetworkOf(inventoryView(lab, ''))
+      const maxNodes = maxNodesIn(podSubnet)
       const firstExcessNode = [...nodes][maxNodes]
       if (firstExcessNode !== undefined)
         refuse(

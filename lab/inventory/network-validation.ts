@@ -5,10 +5,11 @@ import type { ReportInventoryProblem } from '../../engine/inventory/parse.ts'
 import { inventoryVarsOf, inventoryView } from '../../engine/play/roles/role.ts'
 import { addressIn, type Cidr, overlaps } from '../../engine/state/subnet.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
-import { podSubnet } from '../../kube/nodes/pod-network.ts'
+import { defaultPodSubnet, flannelVars, podNetworkOf } from '../../kube/nodes/pod-network.ts'
 import { chooseServiceSubnet, pinnedServiceSubnet, serviceNetworkVars } from '../../kube/nodes/service-subnet.ts'
 
 export function validateNetworks(lab: LabHosts, refuse: ReportInventoryProblem): void {
+  const podSubnet = validatePodNetwork(lab, refuse)
   refuseHostsIn(lab, refuse, 'pods', podSubnet)
   const [first] = lab.groups.get(controlPlaneGroup) ?? []
   if (first === undefined) return
@@ -20,9 +21,33 @@ export function validateNetworks(lab: LabHosts, refuse: ReportInventoryProblem):
     if (String(inventoryVarsOf(lab, host, role).subnet ?? '') !== (pinned ?? ''))
       reject(host, `has a different Service range from ${first}`, 'nodes share their range: set it under vars')
   if (pinned === undefined) return
-  const problem = findSubnetProblem(pinned)
+  const problem =
+    findSubnetProblem(pinned) ?? (overlaps(pinned, podSubnet) && `overlaps with the network of the pods, ${podSubnet}`)
   if (problem) reject(first, `${pinned} ${problem}`, 'such as 10.245.0.0/16; leave it out to get a free range')
   else refuseHostsIn(lab, refuse, 'services', pinned)
+}
+
+/** Returns the pod range, or the default if the inventory's is refused. */
+function validatePodNetwork(lab: LabHosts, refuse: ReportInventoryProblem): Cidr {
+  const view = inventoryView(lab, '')
+  const network = podNetworkOf(view)
+  const { subnet, backend, mtu } = network
+  const [first] = lab.groups.get(controlPlaneGroup) ?? []
+  const reject = (variable: keyof typeof network, problem: string, next: string, host = first) =>
+    refuse(host, problem, next, { role: flannelVars.name, variable })
+  for (const host of lab.groups.get('cluster') ?? [])
+    for (const variable of ['subnet', 'backend', 'mtu'] as const)
+      if (view.lab.varsOf(host, flannelVars)[variable] !== network[variable])
+        reject(variable, `has a different ${variable} from ${first}`, 'nodes share it: set it under vars', host)
+  if (!['vxlan', 'host-gw'].includes(backend))
+    reject('backend', `${backend} is not supported`, 'write vxlan or host-gw')
+  else if (backend === 'host-gw' && lab.provider === 'ec2')
+    reject('backend', 'host-gw cannot work on EC2', 'write vxlan: a VPC delivers no packets to the addresses of pods')
+  if (mtu !== 0 && !(Number.isInteger(mtu) && mtu >= 576 && mtu <= 9000))
+    reject('mtu', `${mtu} is not an MTU from 576 to 9000`, 'such as 1400; leave it out to let Flannel choose')
+  const problem = findSubnetProblem(subnet)
+  if (problem) reject('subnet', `${subnet} ${problem}`, 'such as 10.42.0.0/16')
+  return problem ? defaultPodSubnet : subnet
 }
 
 /** Private ranges: they bypass proxies, and no server on the internet has such an address. */
@@ -34,8 +59,8 @@ function findSubnetProblem(subnet: string): string | undefined {
   // kubeadm accepts no range larger than /12.
   if (Number(bits) < 12 || Number(bits) > 24) return 'must have a prefix length from /12 to /24'
   if (addressIn(subnet, 0) !== address) return `is an address in ${addressIn(subnet, 0)}/${bits}, not a network`
-  if (!privateNetworks.some(network => overlaps(address, network))) return `is outside ${privateNetworks.join(', ')}`
-  return overlaps(subnet, podSubnet) ? `overlaps with the network of the pods, ${podSubnet}` : undefined
+  const isPrivate = privateNetworks.some(network => overlaps(address, network))
+  return isPrivate ? undefined : `is outside ${privateNetworks.join(', ')}`
 }
 
 /** The networks in which the provider creates hosts, by the name of their setting. */
@@ -55,9 +80,10 @@ export function expectedServiceSubnet(lab: LabHosts): Cidr {
   const addresses = lab.hosts.flatMap(({ size }) =>
     [size.address, size.internal].map(String).filter(one => isIPv4(one)),
   )
+  const view = inventoryView(lab, '')
   return (
-    pinnedServiceSubnet(inventoryView(lab, '')) ??
-    chooseServiceSubnet([...providerNetworks(lab).values(), ...addresses])
+    pinnedServiceSubnet(view) ??
+    chooseServiceSubnet([podNetworkOf(view).subnet, ...providerNetworks(lab).values(), ...addresses])
   )
 }
 

@@ -70,6 +70,17 @@ it('refuses hosts in the networks of pods and services, with any provider', () =
   expect(problemPaths('static', {}, { internal: '10.96.0.1' })).toEqual([])
 })
 
+it('refuses settings of the pod network that cannot work', () => {
+  const problems = (flannel: object, provider: ProviderName = 'local') => problemPaths(provider, {}, {}, { flannel })
+  expect(problems({ subnet: '10.42.0.0/16', backend: 'host-gw', mtu: 1400 })).toEqual([])
+  expect(problems({ subnet: '10.42.0.1/16', backend: 'udp', mtu: 14 }).toSorted()).toEqual(
+    ['backend', 'mtu', 'subnet'].map(name => `vars.flannel.${name}`),
+  )
+  expect(problems({ backend: 'host-gw' }, 'ec2')).toEqual(['vars.flannel.backend'])
+  expect(problems({ subnet: '192.168.0.0/16' }, 'vagrant')).toEqual(['vagrant.network'])
+  expect(problemPaths('static', {}, { address: '10.244.0.5' }, { flannel: { subnet: '10.42.0.0/16' } })).toEqual([])
+})
+
 it('refuses a Service range that cannot work', () => {
   const problems = (subnet: unknown) => problemPaths('local', {}, {}, { 'service-network': { subnet } })
   for (const subnet of ['10.245.0.0/16', '172.16.0.0/12', '192.168.7.0/24']) expect(problems(subnet)).toEqual([])

@@ -13,6 +13,11 @@ spec:
     metadata:
       labels:
         app: flannel
+<% if (it.network.backend !== 'vxlan' || it.network.mtu) { -%>
+      annotations:
+        # A pod reads these settings only at its start, so a change must replace it.
+        settings: <%= it.network.backend %>, MTU <%= it.network.mtu || 'automatic' %>
+<% } -%>
     spec:
       serviceAccountName: flannel
       hostNetwork: true

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { absent, present } from '../../engine/resource/resource.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
-import { podSubnet } from '../../kube/nodes/pod-network.ts'
+import { defaultPodSubnet, flannelVars } from '../../kube/nodes/pod-network.ts'
 import { images } from '../../kube/versions.ts'
 import { changesOnEmptyHost, names, resourcesOf } from '../testing/role-fixture.ts'
 import { flannel } from './role.ts'
@@ -22,16 +22,39 @@ test('Flannel is applied in order, and only the control plane is waited for', ()
 })
 
 test('its files have the images of the versions file and the pod network of this cluster, and contain valid JSON', () => {
-  const objects = readFolder('flannel', { images, podSubnet, apiAddress: '10.55.0.10', apiPort: 6443 }).documents.map(
-    ({ object }) => object,
-  )
+  const objects = readFolder('flannel', {
+    images,
+    network: flannelVars.vars,
+    apiAddress: '10.55.0.10',
+    apiPort: 6443,
+  }).documents.map(({ object }) => object)
   const text = JSON.stringify(objects)
   expect(text).toContain(images.flannel)
   expect(text).toContain(images.flannelCniPlugin)
   expect(text).toContain('10.55.0.10')
   const { data } = objects.find(({ kind }) => kind === 'ConfigMap') as unknown as { data: Record<string, string> }
-  expect(JSON.parse(data['net-conf.json'] ?? '')).toEqual({ Network: podSubnet, Backend: { Type: 'vxlan' } })
+  expect(JSON.parse(data['net-conf.json'] ?? '')).toEqual({ Network: defaultPodSubnet, Backend: { Type: 'vxlan' } })
   expect(JSON.parse(data['10-flannel.conflist'] ?? '').plugins).toHaveLength(2)
+})
+
+test('a backend and an MTU reach the configuration, and replace the pods', () => {
+  const read = (network: object) =>
+    readFolder('flannel', {
+      images,
+      network: { ...flannelVars.vars, ...network },
+      apiAddress: '10.55.0.10',
+      apiPort: 6443,
+    })
+      .documents.map(({ object }) => object)
+      .slice(-2) as unknown as [{ data: Record<string, string> }, { spec: { template: { metadata: object } } }]
+  const [{ data }] = read({ backend: 'host-gw', mtu: 1400, subnet: '10.42.0.0/16' })
+  expect(JSON.parse(data['net-conf.json'] ?? '')).toEqual({ Network: '10.42.0.0/16', Backend: { Type: 'host-gw' } })
+  expect(JSON.parse(data['10-flannel.conflist'] ?? '').plugins[0].delegate.mtu).toBe(1400)
+  const pods = [{}, { backend: 'host-gw' }, { mtu: 1400 }, { mtu: 1300 }].map(
+    one => read(one)[1].spec.template.metadata,
+  )
+  expect(pods[0]).toEqual({ labels: { app: 'flannel' } })
+  expect(new Set(pods.map(metadata => JSON.stringify(metadata))).size).toBe(4)
 })
 
 test('a change of Flannel waits for its new pods, unless a node is not ready', async () => {

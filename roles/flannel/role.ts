@@ -1,5 +1,5 @@
 import { defineRole } from '../../engine/play/roles/role.ts'
-import type { Json } from '../../engine/report/events.ts'
+import type { Change, Json } from '../../engine/report/events.ts'
 import type { Absent, AnyResource, Present, Resource } from '../../engine/resource/resource.ts'
 import { apiEndpointOf } from '../../kube/api/cluster.ts'
 import { type AnyObject, type Node, showRef } from '../../kube/api/objects.ts'
@@ -11,18 +11,22 @@ import { Catalog } from '../../kube/manifest/catalog.ts'
 import { readFolder } from '../../kube/manifest/folders.ts'
 import { manifestResources } from '../../kube/manifest/pipeline.ts'
 import { statusOf } from '../../kube/manifest/status.ts'
-import { flannelPods, podSubnet } from '../../kube/nodes/pod-network.ts'
+import { flannelPods, flannelVars, podNetworkOf } from '../../kube/nodes/pod-network.ts'
 import { podsReady } from '../../kube/nodes/pods-ready.ts'
 import { clusterImages } from '../../kube/source.ts'
 
 export const flannel = defineRole({
-  name: 'flannel',
-  summary: 'Connects the pods of all nodes with Flannel over VXLAN.',
-  vars: {},
+  ...flannelVars,
+  summary: 'Connects the pods of all nodes with Flannel.',
   resources: (_, { lab }) => {
     const controlPlanes = initialMembersOf(surveyOf({ lab }))
     const api = apiEndpointOf(lab)
-    const data = { images: clusterImages({ lab }), podSubnet, apiAddress: api.address, apiPort: api.port }
+    const data = {
+      images: clusterImages({ lab }),
+      network: podNetworkOf({ lab }),
+      apiAddress: api.address,
+      apiPort: api.port,
+    }
     return [
       // Waits for the control plane only: the other nodes wait when they join.
       ...manifestResources(new Catalog(lab.name, [readFolder('flannel', data)])).map(withRollout),
@@ -34,6 +38,12 @@ export const flannel = defineRole({
 
 const daemonSet = { apiVersion: 'apps/v1', kind: 'DaemonSet', namespace: 'kube-flannel', name: 'flannel' } as const
 
+const isOfSettings = ({ attribute }: Change): boolean => attribute.startsWith('spec.template.metadata')
+
+const settingsWarning =
+  'While Flannel changes its backend, pods on different nodes cannot reach each other. ' +
+  'A running pod keeps its MTU until it is recreated.'
+
 /**
  * After a change of the DaemonSet, all its pods are replaced. The workers' plays expect ready pods, so this waits for
  * the rollout, unless a node is not ready and would stall it.
@@ -43,6 +53,10 @@ function withRollout(resource: AnyResource): AnyResource {
   const { apply } = resource as Resource<Json, ClusterWriter>
   return {
     ...resource,
+    warnings: (current, changes, will) => [
+      ...(resource.warnings?.(current, changes, will) ?? []),
+      ...(current.is === 'present' && changes.some(isOfSettings) ? [settingsWarning] : []),
+    ],
     async apply(on: ClusterWriter, current: Present<Json> | Absent): Promise<void> {
       await apply(on, current)
       if (current.is === 'absent') return

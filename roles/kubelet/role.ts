@@ -6,7 +6,7 @@ import { kubeletSettings } from '../../kube/control-plane/kubelet.ts'
 import { surveyOf } from '../../kube/control-plane/survey.ts'
 import type { DesiredSettings } from '../../kube/kubeadm/config.ts'
 import { controlPlaneTaint, nodeLabelsAndTaints, parseLabelsAndTaints } from '../../kube/nodes/labels.ts'
-import { podSubnet } from '../../kube/nodes/pod-network.ts'
+import { podNetworkOf } from '../../kube/nodes/pod-network.ts'
 import { serviceSubnetOf } from '../../kube/nodes/service-subnet.ts'
 import { pinnedVersion, versionOf } from '../../kube/source.ts'
 import { installedVersion } from '../../kube/upgrade/plan.ts'
@@ -54,7 +54,7 @@ export const nodeSettingsOf = (view: RoleView, version: string | undefined): Des
   lab: view.lab.name,
   host: view.host,
   address: view.lab.addressOf(view.host),
-  podSubnet,
+  podSubnet: podNetworkOf(view).subnet,
   serviceSubnet: serviceSubnetOf(view),
   kubernetesVersion: version ?? pinnedVersion(view) ?? surveyOf(view).version ?? versionOf(view, 'kubernetes'),
   kubelet: view.varsOf(kubelet).config,

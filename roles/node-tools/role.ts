@@ -12,7 +12,7 @@ import { apiAddressOf, apiPort, controlPlaneGroup } from '../../kube/api/cluster
 import { imagesPulled } from '../../kube/kubeadm/images-pulled.ts'
 import { manifestsRoot } from '../../kube/manifest/folders.ts'
 import { listFolder } from '../../kube/manifest/read/files.ts'
-import { podSubnet } from '../../kube/nodes/pod-network.ts'
+import { podNetworkOf } from '../../kube/nodes/pod-network.ts'
 import { clusterImages, desiredVersion, kubernetesImage, sourceOf } from '../../kube/source.ts'
 import { images, minorOf } from '../../kube/versions.ts'
 import { orReleased } from '../kubernetes/role.ts'
@@ -62,7 +62,7 @@ function flannelManifest(view: RoleView): AnyResource {
   const texts = listFolder(join(manifestsRoot, 'flannel')).map(({ path }) => readFileSync(path, 'utf8'))
   const content = render(texts.join('---\n'), {
     images: clusterImages(view),
-    podSubnet,
+    network: podNetworkOf(view),
     apiAddress: apiAddressOf(view.lab),
     apiPort,
   })

@@ -10,7 +10,7 @@ import { manifestResources } from '../../kube/manifest/pipeline.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
 import { explainTerminatingClaim } from '../../kube/manifest/terminating-claim.ts'
 import { claim, claimSpec, workload } from '../../kube/manifest/testing/objects.ts'
-import { podSubnet } from '../../kube/nodes/pod-network.ts'
+import { flannelVars } from '../../kube/nodes/pod-network.ts'
 import { images } from '../../kube/versions.ts'
 import { labObjects } from '../../roles/manifests/role.ts'
 import { Cluster, type Lab, resourcesOf, viewOfLab } from '../support/manifests/cluster.ts'
@@ -22,7 +22,7 @@ const { api, controlPlane } = cluster
 
 const defaultLab: Lab = { vars: { manifests: { folders: ['probe'] }, 'file-manager': { variant: 'advanced2' } } }
 const flannel = new Catalog('demo', [
-  readFolder('flannel', { images, podSubnet, apiAddress: '192.0.2.1', apiPort: 6443 }),
+  readFolder('flannel', { images, network: flannelVars.vars, apiAddress: '192.0.2.1', apiPort: 6443 }),
 ])
 const resourcesOfUp = (lab: Lab): readonly AnyResource[] => [...manifestResources(flannel), ...resourcesOf(lab, true)]
 const up = (lab: Lab) => cluster.play(resourcesOfUp(lab))

@@ -13,7 +13,7 @@ import {
   summarize,
 } from '../../../kube/control-plane/survey.ts'
 import { initConfig, nodePaths } from '../../../kube/kubeadm/config.ts'
-import { podSubnet } from '../../../kube/nodes/pod-network.ts'
+import { defaultPodSubnet } from '../../../kube/nodes/pod-network.ts'
 import { serviceSubnetOf } from '../../../kube/nodes/service-subnet.ts'
 import { nodeSettingsOf } from '../../../roles/kubelet/role.ts'
 import { keepServiceSubnet, publishServiceSubnet } from './service-subnet.ts'
@@ -49,7 +49,7 @@ function labIn(network: string | undefined, vars: Vars = {}, filtered = '') {
 /** What the survey reads on a control plane that has been initialized with this range. */
 function initialized(
   serviceSubnet: string,
-  { lab = 'test', hasConfig = true, flag = serviceSubnet } = {},
+  { lab = 'test', hasConfig = true, flag = serviceSubnet, podSubnet = defaultPodSubnet } = {},
 ): Answer<ControlPlaneState> {
   const paths = nodePaths(writeFolder())
   const settings = { lab, host: 'cp', address: '192.0.2.1', kubernetesVersion: '1.36.3', podSubnet, serviceSubnet }
@@ -103,6 +103,24 @@ test('the range of an existing lab cannot change', async () => {
   const changed = labIn('10.55.0', pin('10.245.0.0/16')).decide(initialized('10.96.0.0/12'))
   await expect(changed).rejects.toMatchObject(refusal('service-subnet-differs'))
   expect(await labIn('10.55.0', pin('10.96.0.0/12')).decide(initialized('10.96.0.0/12'))).toBe('10.96.0.0/12')
+})
+
+test('a new lab gets the pod range of its inventory, and Services outside it', async () => {
+  const { run, decide } = labIn('10.244.9', { flannel: { subnet: '10.100.0.0/16' } })
+  expect(await decide()).toBe('10.245.0.0/16')
+  expect(nodeSettingsOf(run.view('worker'), '1.36.3').podSubnet).toBe('10.100.0.0/16')
+})
+
+test('the pod range of an existing lab or a backup cannot change, also not back to the default', async () => {
+  const [services, podSubnet] = ['10.96.0.0/12', '10.42.0.0/16']
+  const vars = { flannel: { subnet: podSubnet } }
+  await expect(labIn('10.55.0', vars).decide(initialized(services))).rejects.toMatchObject(
+    refusal('pod-subnet-differs'),
+  )
+  await expect(labIn('10.55.0').decide(initialized(services, { podSubnet }))).rejects.toThrow(`is ${podSubnet}`)
+  expect(await labIn('10.55.0', vars).decide(initialized(services, { podSubnet }))).toBe(services)
+  expect(() => keepServiceSubnet(labIn('10.55.0', vars).run, { file: 'monday' })).toThrow('monday is 10.244.0.0/16')
+  keepServiceSubnet(labIn('10.55.0', vars).run, { file: 'monday', podSubnet })
 })
 
 test('an existing lab with hosts in its range goes on with a warning, unless kube-proxy would cut them off', async () => {

@@ -10,7 +10,7 @@ import { type Cidr, overlaps } from '../../../engine/state/subnet.ts'
 import type { Backup } from '../../../kube/backup/archive.ts'
 import type { Observed } from '../../../kube/control-plane/decision.ts'
 import { listHostStates, type Survey } from '../../../kube/control-plane/survey.ts'
-import { podSubnet } from '../../../kube/nodes/pod-network.ts'
+import { defaultPodSubnet, podNetworkOf } from '../../../kube/nodes/pod-network.ts'
 import {
   chooseServiceSubnet,
   defaultServiceSubnet,
@@ -22,7 +22,10 @@ import { addons } from '../../../roles/addons/role.ts'
 import { filteredSubnetScript } from '../../../roles/service-network/role.ts'
 import { providerNetworks } from '../../inventory/network-validation.ts'
 
-/** A cluster keeps its range; a new one gets the inventory's, or a free one. Throws `service-subnet-differs` or `network-overlap`. */
+/**
+ * A cluster keeps its ranges; a new one gets the inventory's Service range, or a free one. Throws `pod-subnet-differs`,
+ * `service-subnet-differs` or `network-overlap`.
+ */
 export async function publishServiceSubnet(
   run: Run,
   observed: Pick<Observed, 'controlPlanes' | 'etcdHosts'>,
@@ -30,6 +33,9 @@ export async function publishServiceSubnet(
 ): Promise<void> {
   const view = run.view(sharedTarget)
   const pinned = pinnedServiceSubnet(view)
+  // A restore replaces the cluster, and has compared the ranges with those of its backup.
+  if (!view.lab.fact(serviceSubnetFact).value)
+    assertPodSubnet(run, listOwnStates(run, observed).find(({ podSubnet }) => podSubnet)?.podSubnet, 'the lab')
   const existing = view.lab.fact(serviceSubnetFact).value ?? (await readExisting(run, observed, survey))
   if (existing && pinned && existing !== pinned) throw new AndamioError(subnetDiffers(existing, pinned))
   const subnet = existing ?? pinned ?? chooseServiceSubnet(listUsedNetworks(run))
@@ -38,7 +44,7 @@ export async function publishServiceSubnet(
     run.emit({ type: 'notice', level: 'warning', text: `${overlap.message}. ${overlap.cause} ${overlap.next}` })
   }
   if (!existing && !pinned && subnet !== defaultServiceSubnet) {
-    const text = `The hosts' network overlaps ${defaultServiceSubnet}, so Services get addresses in ${subnet}.`
+    const text = `The network of the hosts or pods overlaps ${defaultServiceSubnet}, so Services get addresses in ${subnet}.`
     run.emit({ type: 'notice', level: 'info', text })
   }
   run.facts.set(serviceSubnetFact, subnet)
@@ -61,8 +67,12 @@ export const adviseServiceSubnet = (): Step =>
   })
 
 /** Uses the backup's range, as its Services keep their IPs. Throws `service-subnet-differs` or `network-overlap`. */
-export function keepServiceSubnet(run: Run, backup: Pick<Backup, 'file' | 'serviceSubnet'>): void {
-  const { file, serviceSubnet = defaultServiceSubnet } = backup
+export function keepServiceSubnet(
+  run: Run,
+  backup: Pick<Backup, 'file' | 'serviceSubnet'> & { readonly podSubnet?: Cidr | undefined },
+): void {
+  const { file, serviceSubnet = defaultServiceSubnet, podSubnet = defaultPodSubnet } = backup
+  assertPodSubnet(run, podSubnet, file)
   const pinned = pinnedServiceSubnet(run.view(sharedTarget))
   if (pinned && pinned !== serviceSubnet) throw new AndamioError(subnetDiffers(serviceSubnet, pinned, file))
   const blocker = findOverlaps(run, serviceSubnet, true).find(isError)
@@ -70,19 +80,33 @@ export function keepServiceSubnet(run: Run, backup: Pick<Backup, 'file' | 'servi
   run.facts.set(serviceSubnetFact, serviceSubnet)
 }
 
+function assertPodSubnet(run: Run, existing: Cidr | undefined, owner: string): void {
+  const { subnet } = podNetworkOf(run.view(sharedTarget))
+  if (existing === undefined || existing === subnet) return
+  throw new AndamioError({
+    code: 'pod-subnet-differs',
+    message: `The pod range of ${owner} is ${existing}, and the inventory wants ${subnet}`,
+    place: 'vars: { flannel: { subnet } }',
+    cause: 'Nodes keep their part of it, so the range of a cluster cannot change.',
+    next: `Set flannel.subnet to ${existing}. Only a new lab can have another range.`,
+  })
+}
+
+const listOwnStates = (run: Run, { controlPlanes, etcdHosts }: Pick<Observed, 'controlPlanes' | 'etcdHosts'>) =>
+  [controlPlanes, etcdHosts].flatMap(listHostStates).filter(({ cluster }) => cluster === run.lab.name)
+
 async function readExisting(
   run: Run,
-  { controlPlanes, etcdHosts }: Pick<Observed, 'controlPlanes' | 'etcdHosts'>,
+  observed: Pick<Observed, 'controlPlanes' | 'etcdHosts'>,
   { members }: Pick<Survey, 'members'>,
 ): Promise<Cidr | undefined> {
-  const ours = [controlPlanes, etcdHosts].flatMap(listHostStates).filter(({ cluster }) => cluster === run.lab.name)
-  const recorded = ours.find(({ serviceSubnet }) => serviceSubnet)?.serviceSubnet
+  const recorded = listOwnStates(run, observed).find(({ serviceSubnet }) => serviceSubnet)?.serviceSubnet
   if (recorded || members.length === 0) return recorded
   // The control plane does not answer, or has lost its configuration.
   const nodes = run.lab.groups.get('cluster') ?? []
   return readSubnetFromNodes(
     run,
-    nodes.filter(host => controlPlanes.get(host)?.is !== 'unknown'),
+    nodes.filter(host => observed.controlPlanes.get(host)?.is !== 'unknown'),
   )
 }
 
@@ -100,6 +124,7 @@ async function readSubnetFromNodes(run: Run, nodes: readonly string[]): Promise<
 
 /** Networks and addresses in use, including secondary interfaces and the known addresses of planned hosts. */
 const listUsedNetworks = (run: Run): readonly Cidr[] => [
+  podNetworkOf(run.view(sharedTarget)).subnet,
   ...providerNetworks(run.lab).values(),
   ...run.lab.hosts.flatMap(({ name }) => [...addressOf(run, name), ...(ownAddressesOf(run.view(name)).value ?? [])]),
 ]
@@ -128,14 +153,20 @@ function findOverlaps(run: Run, subnet: Cidr, exists: boolean): readonly Problem
     return inside.length > 0 ? [{ message, cause, next, severity: errorIf(isFatal) }] : []
   }
   const inServices = (isFatal: boolean, cause: string, next: string) => report('Service', subnet, isFatal, cause, next)
-  const inPods = report('pod', podSubnet, !exists, 'Pods may not reach a host in that range.', moveHosts)
+  const inPods = report(
+    'pod',
+    podNetworkOf(view).subnet,
+    !exists,
+    'Pods may not reach a host in that range.',
+    moveHosts,
+  )
   if (!exists) return [...inPods, ...inServices(true, 'A Service could get the address of a host.', chooseAnother)]
   if (view.varsOf(addons).proxyMode === 'nftables')
     return [...inPods, ...inServices(true, 'In nftables mode, kube-proxy drops packets to the hosts.', useIptables)]
   return [...inPods, ...inServices(false, 'The lab works unless a Service gets the address of a host.', nextLab)]
 }
 
-const moveHosts = 'Give the hosts addresses in another network.'
+const moveHosts = 'Give the hosts addresses in another network, or give a new lab another range in flannel.subnet.'
 const chooseAnother =
   'Set vars: { service-network: { subnet } } to a range that contains no host, or unset it to get a free range.'
 const useIptables = 'Remove addons.proxyMode from the inventory.'

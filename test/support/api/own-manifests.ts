@@ -2,7 +2,7 @@ import { expect } from 'vitest'
 import { Catalog } from '../../../kube/manifest/catalog.ts'
 import { readFolder } from '../../../kube/manifest/folders.ts'
 import { manifestResources } from '../../../kube/manifest/pipeline.ts'
-import { podSubnet } from '../../../kube/nodes/pod-network.ts'
+import { flannelVars } from '../../../kube/nodes/pod-network.ts'
 import { images } from '../../../kube/versions.ts'
 import { step } from '../step.ts'
 import { play } from './stage.ts'
@@ -13,7 +13,7 @@ export function own(): void {
     const storage = { address: '10.0.0.20', path: '/srv' }
     const data = {
       images,
-      podSubnet,
+      network: flannelVars.vars,
       apiAddress: '10.0.0.10',
       apiPort: 6443,
       workers: 3,
