@@ -113,7 +113,12 @@ export function withOriginalsRestored(replaced: ReplacedFiles, removals: readonl
     id: `of ${replaced.role}`,
     diff: () => [],
     apply: restored.apply,
-    expand: current => (stateOf(current).isPlayed ? [...removals, restored] : []),
+    expand(current) {
+      const { isPlayed, files } = stateOf(current)
+      // The end of the play must not take a restored file for a removal that has failed.
+      const settled = files.length > 0 && { isSettled: () => true }
+      return isPlayed ? [...removals.map(removal => ({ ...removal, ...settled })), restored] : []
+    },
   }
   return found
 }

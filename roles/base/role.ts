@@ -9,11 +9,19 @@ import { swapOff } from '../../engine/resources/swap.ts'
 import { sysctl } from '../../engine/resources/sysctl.ts'
 import { firewallAllowsPods } from '../../kube/nodes/firewall.ts'
 import { clockInSync, setsClocksFact, timeSync } from './clock.ts'
+import { originalsKept, type ReplacedFiles } from './originals.ts'
 import { resolver, resolverFact } from './resolver.ts'
 import { accessFiles, upstreamAccess } from './upstream-access.ts'
 
 /** Groups whose hosts are in every host's /etc/hosts. Workers are not: a new worker must not change all other hosts. */
 const knownGroups = ['control-plane', 'storage', 'registry']
+
+export const baseFiles: ReplacedFiles = {
+  role: 'base',
+  paths: ['/etc/hostname', '/etc/modules-load.d/kubernetes.conf', '/etc/sysctl.d/90-kubernetes.conf'],
+  wasPlayed: "grep -qs '^# BEGIN andamio hosts' /etc/hosts",
+  reload: 'hostname --file /etc/hostname',
+}
 
 export const base = defineRole({
   name: 'base',
@@ -35,6 +43,7 @@ export const base = defineRole({
     return [
       ...preflight({ minDiskGiB, minFreeMiB }),
       ...(view.groups.includes('cluster') ? [firewallAllowsPods(view)] : []),
+      ...originalsKept(view, baseFiles),
       // Before the host's name is set: sudo looks it up on every command.
       hostsEntries(listHostsEntries(view)),
       hostname(view.host),

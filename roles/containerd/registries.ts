@@ -35,6 +35,11 @@ const endpointOf = (name: string, { mirror, login, ca }: PullSettings): Endpoint
 /** Registries in the names of a cluster's own images: `registry.k8s.io`, `ghcr.io`. */
 export const upstreamNames = [...new Set(Object.values(images).map(image => image.slice(0, image.indexOf('/'))))].sort()
 
+/** The files of `registries`. */
+export const registryFiles: readonly string[] = [...upstreamNames, labRegistry.name].flatMap(name =>
+  ['ca.crt', 'hosts.toml'].map(file => `${certsFolder}/${name}/${file}`),
+)
+
 /** A certs.d folder for each upstream registry, which may be mirrored, and for the lab's own registry. */
 export function registries(view: RoleView): readonly AnyResource[] {
   const mirrored = upstreamRegistries(

@@ -14,7 +14,8 @@ import {
   secretContentHash,
   viewOf,
 } from '../testing/role-fixture.ts'
-import { containerd, containerdConfig, schemaOf } from './role.ts'
+import { containerdConfig, schemaOf } from './config.ts'
+import { containerd } from './role.ts'
 
 suiteNeeds('linux')
 
@@ -123,7 +124,7 @@ test('needs no mirrors with upstream as the source', () => {
 test("accepts any patch from upstream, and announces none before the host's packages are known", async () => {
   const upstream = (facts: Record<string, unknown>) => {
     const view = viewOf({ host: 'cp', facts })
-    return containerd.resources({}, { ...view, lab: { ...view.lab, source: 'upstream' } })
+    return containerd.resources({ config: '' }, { ...view, lab: { ...view.lab, source: 'upstream' } })
   }
   const upstreamResources = upstream({
     'packages of cp': { kubernetes: '1.36.3', cniPlugins: '1.9.1', containerd: '2.3.6' },

@@ -1,29 +1,40 @@
-import { AndamioError } from '../../engine/errors.ts'
 import { defineRole } from '../../engine/play/roles/role.ts'
 import { aptHold, aptPackages } from '../../engine/resources/apt-packages.ts'
 import { aptRepository } from '../../engine/resources/apt-repository.ts'
 import { assertion } from '../../engine/resources/assertion.ts'
-import type { Content } from '../../engine/resources/content.ts'
 import { directory } from '../../engine/resources/directory.ts'
 import { file } from '../../engine/resources/file.ts'
-import { template } from '../../engine/resources/template.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
 import { combineLate, osOf, packageOf, sourceOf } from '../../kube/source.ts'
-import { compatibility, images, minorOf, versions } from '../../kube/versions.ts'
+import { minorOf, versions } from '../../kube/versions.ts'
+import { originalsKept, type ReplacedFiles } from '../base/originals.ts'
+import { containerdConfig, schemaOf, trialScript } from './config.ts'
 import { dropIns } from './drop-ins.ts'
-import { certsFolder, otherRegistries, registries } from './registries.ts'
+import { certsFolder, otherRegistries, registries, registryFiles } from './registries.ts'
 
 const { version } = versions.containerd
 const configFile = '/etc/containerd/config.toml'
 
+export const containerdFiles: ReplacedFiles = {
+  role: 'containerd',
+  paths: ['/etc/apt/sources.list.d/docker.sources', '/etc/apt/keyrings/docker.asc', configFile, ...registryFiles],
+  wasPlayed: `grep -qs '^# Schema [0-9], of containerd' ${configFile}`,
+  // Containers keep running while containerd restarts.
+  reload: 'if systemctl is-active --quiet containerd; then systemctl restart containerd; fi',
+}
+
 export const containerd = defineRole({
   name: 'containerd',
   summary: `Installs containerd ${minorOf(version)} with runc.`,
-  vars: {},
+  vars: {
+    /** TOML text, as in containerd's manual, which is merged over the lab's config.toml. */
+    config: '',
+  },
   sources: (_, view) => {
     const origin = sourceOf(view).map(source => source.docker)
     const os = osOf(view)
     return [
+      ...originalsKept(view, containerdFiles),
       aptRepository({
         name: 'docker',
         uri: combineLate(origin, os, ({ url }, { id }) => `${url}/linux/${id}`),
@@ -33,8 +44,9 @@ export const containerd = defineRole({
       }),
     ]
   },
-  resources: (_, view) => {
-    const config = file({ path: configFile, content: containerdConfig(version) })
+  resources: (given, view) => {
+    const content = containerdConfig(version, given.config)
+    const config = file({ path: configFile, content, ...(given.config !== '' && { validate: trialScript() }) })
     // Docker's package starts with a configuration that disables the CRI plugin. For `replaces`, see
     // debian/control of docker/containerd-packaging.
     const desired = { ...packageOf(view, 'containerd', 'containerd.io'), replaces: ['containerd', 'runc'] }
@@ -75,26 +87,4 @@ if [ -e ${configFile} ]; then
   while read -r key _ value _; do if [ "$key" = version ]; then schema=$value; break; fi; done <${configFile}
 fi
 echo "containerd.io \${version${stripSuffix}}: $(command -v containerd || echo -) $(command -v runc || echo -), schema $schema"`
-}
-
-/** Schema of the configuration file that this containerd version writes. Throws `version-unsupported`. */
-export function schemaOf(version: string): number {
-  const known = compatibility.containerdConfig as Readonly<Record<string, { readonly schema: number }>>
-  const schema = known[minorOf(version)]?.schema
-  if (schema !== undefined) return schema
-  throw new AndamioError({
-    code: 'version-unsupported',
-    message: `The configuration schema of containerd ${version} is unknown.`,
-    cause: `kube/versions.ts knows ${Object.keys(known).join(', ')}.`,
-    next: 'Use one of these versions, or add the schema that `containerd config default` of that version prints.',
-  })
-}
-
-/**
- * config.toml for a containerd version. Schemas 3 and 4 use the same keys for our settings; schema 2 differs.
- */
-export function containerdConfig(version: string): Content {
-  const schema = schemaOf(version)
-  const file = new URL(schema === 2 ? './config.v2.toml' : './config.v3.toml', import.meta.url)
-  return template(file, { schema, version, sandbox: images.pause, certs: certsFolder })
 }

@@ -19,14 +19,25 @@ import {
 import { pinnedPackages, programs } from '../../kube/upgrade/packages.ts'
 import { upgradeOf } from '../../kube/upgrade/plan.ts'
 import { minorOf } from '../../kube/versions.ts'
+import { originalsKept, type ReplacedFiles } from '../base/originals.ts'
+
+export const cleanupRulesFile = '/etc/tmpfiles.d/pod-network.conf'
+
+export const kubernetesFiles: ReplacedFiles = {
+  role: kubernetesVars.name,
+  paths: ['/etc/apt/sources.list.d/kubernetes.sources', '/etc/apt/keyrings/kubernetes.asc'],
+  wasPlayed: `[ -e ${cleanupRulesFile} ]`,
+}
 
 export const kubernetes = defineRole({
   ...kubernetesVars,
   summary: 'Installs kubeadm, kubelet and kubectl, and holds their version.',
   sources: (_, view) => {
-    if (findReleaseInstaller(view)) return []
+    const originals = originalsKept(view, kubernetesFiles)
+    if (findReleaseInstaller(view)) return originals
     const origin = sourceOf(view).map(source => source.kubernetes)
     return [
+      ...originals,
       aptRepository({
         name: 'kubernetes',
         // Each minor version has its own repository, so packages cannot leave their minor version by an upgrade.
@@ -41,7 +52,7 @@ export const kubernetes = defineRole({
       versionOf(view, name === 'kubernetes-cni' ? 'cniPlugins' : 'kubernetes'),
     ),
     aptHold([...programs, 'kubernetes-cni']),
-    file({ path: '/etc/tmpfiles.d/pod-network.conf', content: cniCleanupRules }),
+    file({ path: cleanupRulesFile, content: cniCleanupRules }),
     // Enabled only: kubeadm starts it, and without kubeadm's configuration it would restart in a loop.
     systemdUnit({ name: 'kubelet', enabled: true }),
   ],

@@ -8,6 +8,7 @@ import { systemdUnit } from '../../engine/resources/unit.ts'
 import { isHighlyAvailable } from '../../kube/api/cluster.ts'
 import { yieldNodePort } from '../../kube/systems/app-ports.ts'
 import { haproxyPackage } from '../api-proxy/package.ts'
+import { hostsStayFact, originalsKept, type ReplacedFiles, restoreOriginals } from '../base/originals.ts'
 import { ingressVars } from './ingress-vars.ts'
 
 /** Port of HAProxy's stats page. */
@@ -31,6 +32,14 @@ const config = `${folder}/haproxy.cfg`
 /** Marks HAProxy as installed by the lab. Without this file, HAProxy is never removed. */
 const markerFile = `${folder}/lab`
 
+export const loadBalancerFiles: ReplacedFiles = {
+  role: 'load-balancer',
+  paths: [config],
+  wasPlayed: `[ -e ${markerFile} ]`,
+  // The marker goes before the copies do, or a repeated removal would purge the owner's HAProxy.
+  reload: `rm -f ${markerFile}; if systemctl is-active --quiet haproxy; then systemctl reload haproxy; fi`,
+}
+
 export const loadBalancer = defineRole({
   name: 'load-balancer',
   summary: 'Spreads HTTP and HTTPS over all nodes of the cluster, without those that do not answer.',
@@ -50,6 +59,7 @@ function haproxy(view: RoleView): readonly AnyResource[] {
     }),
   })
   return [
+    ...originalsKept(view, loadBalancerFiles),
     // The configuration precedes the package, so that HAProxy's first start already uses it.
     directory({ path: folder }),
     file({
@@ -70,10 +80,11 @@ function haproxy(view: RoleView): readonly AnyResource[] {
   ]
 }
 
-/** Keeps the package on a node whose API proxy also runs HAProxy. */
+/** Keeps the package if the host had it before the lab, and on a node whose API proxy also runs HAProxy. */
 const haproxyAbsent = ({ groups, lab }: RoleView): AnyResource => ({
   ...fileAbsent(markerFile),
   async apply(on) {
+    if (lab.fact(hostsStayFact).value && (await restoreOriginals(on, loadBalancerFiles))) return
     if (groups.includes('cluster') && isHighlyAvailable(lab))
       await on.run('systemctl disable --now haproxy', { what: 'stop the load balancer' })
     else await purge(on, ['haproxy'])

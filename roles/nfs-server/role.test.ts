@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { expect, test } from 'vitest'
-import { present } from '../../engine/resource/resource.ts'
+import type { Json } from '../../engine/report/events.ts'
+import { absent, present } from '../../engine/resource/resource.ts'
 import { writeProgram } from '../../engine/testing/files.ts'
 import { needs } from '../../engine/testing/needs.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
@@ -15,6 +16,7 @@ test('writes settings before the package starts the server, and exports before t
     'apt-packages nfs-kernel-server',
     'directory /mnt/nfs-share',
     'directory /mnt/nfs-share/FileManagerDir',
+    'export-record of the lab',
     'nfs-export /mnt/nfs-share',
     'systemd-unit rpcbind.service',
     'systemd-unit nfs-server.service',
@@ -28,6 +30,7 @@ test('only nodes of the cluster may mount the export, and one user owns all file
   const clients = ['10.55.0.11', '10.55.0.12', '10.55.0.13', '10.55.0.14']
   expect(changesOnEmptyHost(resources, 'nfs-export /mnt/nfs-share')).toEqual({
     clients,
+    options: options.slice(1, -1).split(','),
     file: contentHash(`/mnt/nfs-share ${clients.map(client => client + options).join(' ')}\n`),
   })
   expect(changesOnEmptyHost(resources, 'directory /mnt/nfs-share')).toMatchObject({
@@ -57,7 +60,7 @@ test("the provisioner's volumes get an export that keeps owners, and the main on
 test('the plan is complete before all nodes have an address', () => {
   const resources = resourcesOf(nfsServer, { host: 'nfs', absentHosts: ['worker3'] })
   const late = { late: 'addresses of cluster' }
-  expect(changesOnEmptyHost(resources, 'nfs-export /mnt/nfs-share')).toEqual({ clients: late, file: late })
+  expect(changesOnEmptyHost(resources, 'nfs-export /mnt/nfs-share')).toMatchObject({ clients: late, file: late })
 })
 
 test('mountd listens on a fixed port, which a firewall can allow', () => {
@@ -97,3 +100,45 @@ test.runIf(needs('linux')).each([
   const found = execFileSync('sh', ['-ec', script], { env, encoding: 'utf8' }).trim()
   expect(found !== '').toBe(isRefused)
 })
+
+/** The options and warnings in the plan of a new export. */
+function planOf(vars: Readonly<Record<string, Json>>, path = '/mnt/nfs-share') {
+  const resource = resourcesOf(nfsServer, { host: 'nfs', vars }).find(
+    one => one.kind === 'nfs-export' && one.id === path,
+  )
+  const changes = resource?.diff(absent, { change: () => false }) ?? []
+  const { options, clients } = Object.fromEntries(changes.map(({ attribute, after }) => [attribute, after]))
+  return { options: String(options), clients, warnings: resource?.warnings?.(absent, changes) }
+}
+
+test('an option replaces its opposite, and the others stay', () => {
+  expect(planOf({ options: ['async', 'no_wdelay'] })).toMatchObject({
+    options: 'rw,async,no_subtree_check,all_squash,anonuid=10001,anongid=10001,no_wdelay',
+    warnings: [],
+  })
+  expect(planOf({ options: ['rw', 'no_root_squash'] }).options).toMatch(/,no_all_squash,.*,no_root_squash$/)
+})
+
+test.each(['insecure', 'no_root_squash', 'crossmnt', 'ro', 'sec=krb5p', 'fsid=0', 'anonuid=7'])(
+  'the plan names the option %s',
+  option => expect(planOf({ options: [option] }).warnings).toContainEqual(expect.stringContaining(`with ${option}:`)),
+)
+
+test('a further export goes to the nodes, or to its own clients', () => {
+  const exports: Json = [{ path: '/srv/a' }, { path: '/srv/b', to: ['*'], options: ['ro'] }]
+  expect(planOf({ exports }, '/srv/a')).toMatchObject({ clients: planOf({}).clients, warnings: [] })
+  expect(planOf({ exports }, '/srv/b')).toEqual({
+    options: expect.stringMatching(/^ro,sync,/),
+    clients: ['*'],
+    warnings: [expect.stringContaining('is exported to *')],
+  })
+})
+
+test.each<[Record<string, Json>, string]>([
+  [{ options: ['asinc'] }, 'did you mean async?'],
+  [{ options: ['rw) *(rw'] }, 'one option of exports(5) in each item'],
+  [{ options: ['rw,async'] }, 'is not supported'],
+  [{ exports: ['/srv/a'] }, 'write { path'],
+  [{ exports: [{ path: '/srv/a', clients: ['*'] }] }, 'write { path'],
+  [{ exports: [{ path: '/mnt/nfs-share' }] }, 'exported already'],
+])('%j is refused', (vars, message) => expect(() => planOf(vars)).toThrow(message))

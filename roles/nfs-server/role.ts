@@ -1,5 +1,6 @@
 import { defineFact } from '../../engine/play/roles/fact.ts'
-import { addressesOf, defineRole, type RoleView } from '../../engine/play/roles/role.ts'
+import { addressesOf, defineRole, type Resolved, type RoleView } from '../../engine/play/roles/role.ts'
+import { type Eventual, known } from '../../engine/resource/late.ts'
 import type { AnyResource, Resource } from '../../engine/resource/resource.ts'
 import { aptPackages } from '../../engine/resources/apt-packages.ts'
 import { assertion } from '../../engine/resources/assertion.ts'
@@ -10,31 +11,46 @@ import { nfsExport, type OtherClients } from '../../engine/resources/nfs-export.
 import { isWithin } from '../../engine/resources/prerequisites.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import { scheduledSnapshotFolder } from '../../kube/backup/snapshot.ts'
 import type { AppSystem } from '../../kube/systems/app-ports.ts'
 import { systemsOf } from '../../kube/systems/system.ts'
 import { claimsExport, claimsExportAbsent, claimsFolderIn, claimsMount } from './claims-export.ts'
 import { dataFolder } from './data-folder.ts'
+import { explained, exportOptions, warnOfObstacles, warnOfOpenings } from './export-options.ts'
+import { exportRecord } from './export-record.ts'
 
 /** Set while nodes leave the lab: they keep the export until they are drained. */
 export const leavingNodesFact = defineFact<OtherClients>('nodes that leave')
 
+type FurtherExport = {
+  readonly path: string
+  /** Clients as in exports(5); by default the nodes. */
+  readonly to?: readonly string[]
+  readonly options?: readonly string[]
+}
+
+const vars = {
+  path: '/mnt/nfs-share',
+  /** Folders in it, in addition to those of the lab's systems. */
+  folders: ['FileManagerDir'],
+  /** Owner of all files: pods run as this user, and root is squashed. */
+  uid: 10001,
+  /** A fixed port for firewalls: by default mountd takes a random one at each start. */
+  mountdPort: 20048,
+  nodes: addressesOf('cluster'),
+  /** Options of exports(5), merged over `rw`, `sync`, `no_subtree_check` and `all_squash`. */
+  options: [] as readonly string[],
+  /** Further folders to export. */
+  exports: [] as readonly FurtherExport[],
+}
+
 export const nfsServer = defineRole({
   name: 'nfs-server',
-  summary: 'Exports one directory over NFS to the nodes of the cluster.',
-  vars: {
-    path: '/mnt/nfs-share',
-    /** Folders in it, in addition to those of the lab's systems. */
-    folders: ['FileManagerDir'],
-    /** Owner of all files: pods run as this user, and root is squashed. */
-    uid: 10001,
-    /** A fixed port for firewalls: by default mountd takes a random one at each start. */
-    mountdPort: 20048,
-    nodes: addressesOf('cluster'),
-  },
-  resources: ({ path, folders, uid, mountdPort, nodes }, view) => {
-    const { lab } = view
-    // Manifests and scripts of the lab contain the path as it is.
-    checkName('export path', checkPath(path), /^[A-Za-z0-9_.:/@+-]+$/)
+  summary: 'Exports directories over NFS to the nodes of the cluster.',
+  vars,
+  resources: (given, view) => {
+    const { path, folders, uid, mountdPort, exports } = given
+    checkExports(path, exports)
     const shared = systemsOf(view).flatMap(({ use: { storage } }) =>
       storage && 'shared' in storage ? storage.shared : [],
     )
@@ -53,16 +69,65 @@ export const nfsServer = defineRole({
       ),
       ...appFolders(view).filter(({ id }) => ![...folders, ...shared].some(folder => id === `${path}/${folder}`)),
       ...listClaimsFolders(view, path).flatMap(folder => claimsMount(folder, uid)),
+      ...exports.map(further => directory({ path: further.path, owner: uid, preserve: true })),
+      exportRecord([{ kind: 'main', path }, ...exports.map(({ path }) => ({ kind: 'further' as const, path }))]),
       // Pods on leaving nodes use the export until they are drained; `nfsServerNarrowed` removes these nodes
       // afterwards.
-      nfsExport({ path, to: nodes, options: exportOptions(uid), others: lab.fact(leavingNodesFact) }),
-      ...listClaimsFolders(view, path).map(folder => claimsExport(folder, nodes, lab.fact(leavingNodesFact))),
+      ...exportsToNodes(given, view, view.lab.fact(leavingNodesFact)),
+      ...exports.flatMap(further => (further.to ? furtherExport(further, further.to, uid, 'removed') : [])),
       systemdUnit({ name: 'rpcbind', enabled: true, running: true }),
       systemdUnit({ name: 'nfs-server', enabled: true, running: true }),
       systemdUnit({ name: 'nfs-mountd', running: true, freshAfter: [settings] }),
     ]
   },
 })
+
+/** Manifests and scripts of the lab contain the path as it is. */
+const checkExportPath = (path: string): string => checkName('export path', checkPath(path), /^[A-Za-z0-9_.:/@+-]+$/)
+
+function checkExports(main: string, exports: readonly FurtherExport[]): void {
+  const paths = [checkExportPath(main), claimsFolderIn(main), scheduledSnapshotFolder]
+  for (const further of exports) {
+    const { path, to = [], options = [], ...unknown } = { ...further }
+    if (typeof path !== 'string' || !Array.isArray(to) || !Array.isArray(options) || Object.keys(unknown).length > 0)
+      throw new TypeError(
+        `exports has ${JSON.stringify(further)}: write { path: /srv/data }, with the lists to and options`,
+      )
+    if (paths.includes(checkExportPath(path))) throw new TypeError(`exports has ${path}, which is exported already`)
+    paths.push(path)
+  }
+}
+
+/** The exports whose clients are the nodes. */
+function exportsToNodes(
+  { path, uid, nodes, options: given, exports }: Resolved<typeof vars>,
+  view: RoleView,
+  others: Eventual<OtherClients>,
+): readonly AnyResource[] {
+  const options = exportOptions(uid, given)
+  const warnings = [...warnOfOpenings(path, options), ...warnOfObstacles(path, options, uid)]
+  return [
+    explained(nfsExport({ path, to: nodes, options, others }), options, [...warnings, ...warnOfClients(path, nodes)]),
+    ...listClaimsFolders(view, path).map(folder => claimsExport(folder, nodes, others)),
+    ...exports.flatMap(further => (further.to ? [] : furtherExport(further, nodes, uid, others))),
+  ]
+}
+
+function furtherExport(
+  { path, options: given = [] }: FurtherExport,
+  to: Eventual<readonly string[]>,
+  uid: number,
+  others: Eventual<OtherClients>,
+): AnyResource {
+  const options = exportOptions(uid, given)
+  const warnings = [...warnOfOpenings(path, options), ...warnOfClients(path, to)]
+  return explained(nfsExport({ path, to, options, others }), options, warnings)
+}
+
+const warnOfClients = (path: string, to: Eventual<readonly string[]>): readonly string[] =>
+  (known(to) ?? [])
+    .filter(client => /[*?/@]/.test(client))
+    .map(client => `${path} is exported to ${client}: every such machine may mount it, without a password.`)
 
 export const hasProvisioner = (view: RoleView): boolean =>
   systemsOf(view).some(({ system }) => system.name === 'volumes')
@@ -92,13 +157,7 @@ export const nfsServerNarrowed = defineRole({
   name: 'nfs-server-narrowed',
   summary: 'Removes hosts that are no longer nodes from the exported directory.',
   vars: {},
-  resources: (_, view) => {
-    const { path, uid, nodes } = view.varsOf(nfsServer)
-    return [
-      nfsExport({ path, to: nodes, options: exportOptions(uid), others: 'kept until now' }),
-      ...listClaimsFolders(view, path).map(folder => claimsExport(folder, nodes, 'kept until now')),
-    ]
-  },
+  resources: (_, view) => exportsToNodes(view.varsOf(nfsServer), view, 'kept until now'),
 })
 
 const systemFolders = ['/boot', '/dev', '/etc', '/run', '/usr/bin', '/var/lib', '/var/log']
@@ -120,12 +179,3 @@ done`,
     expect: '',
     next: "Set nfs-server's path to a folder of its own, such as /srv/nfs-share.",
   })
-
-const exportOptions = (uid: number): readonly string[] => [
-  'rw',
-  'sync',
-  'no_subtree_check',
-  'all_squash',
-  `anonuid=${uid}`,
-  `anongid=${uid}`,
-]

@@ -5,11 +5,23 @@ import { file } from '../../engine/resources/file.ts'
 import { template } from '../../engine/resources/template.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
 import { labRegistry, registryFact } from '../../kube/registry/identity.ts'
+import { originalsKept, type ReplacedFiles } from '../base/originals.ts'
 
 const here = (name: string): URL => new URL(name, import.meta.url)
 const etc = '/etc/docker/registry'
 /** Readable by root and the service only: the key, and the hashes of the passwords. */
 const secret = { mode: '0640', owner: 'root:docker-registry' }
+
+export const registrySettings = ['tls.crt', 'tls.key', 'htpasswd', 'pull.htpasswd', 'pull.yml', 'push.yml'].map(
+  name => `${etc}/${name}`,
+)
+
+export const registryFiles: ReplacedFiles = {
+  role: 'registry',
+  paths: [...registrySettings, '/etc/systemd/system/docker-registry.service'],
+  wasPlayed: `[ -e ${etc}/pull.htpasswd ] || [ -e /etc/systemd/system/docker-registry-pull.service ]`,
+  reload: 'systemctl daemon-reload',
+}
 
 export const registry = defineRole({
   name: 'registry',
@@ -40,6 +52,7 @@ export const registry = defineRole({
       content: template(here('pull.yml'), { ...settings, port: labRegistry.pullPort }),
     })
     return [
+      ...originalsKept(view, registryFiles),
       // The package starts its own registry on our pull port; the first unit below replaces it.
       aptPackages(['docker-registry'], { starts: ['docker-registry'] }),
       directory({ path: folder, owner: 'docker-registry', mode: '0750' }),

@@ -17,13 +17,20 @@ import { externalEtcdHostsOf } from '../../kube/control-plane/etcd.ts'
 import { nodePaths } from '../../kube/kubeadm/config.ts'
 import { wipeNodeScript } from '../../kube/kubeadm/wipe.ts'
 import { fileSet } from '../base/file-set.ts'
+import { withOriginalsRestored } from '../base/originals.ts'
+import { baseFiles } from '../base/role.ts'
 import { upstreamAccess } from '../base/upstream-access.ts'
 import { reloadGuard } from '../containerd/loaded-names.ts'
+import { registryFiles as certsFiles } from '../containerd/registries.ts'
+import { containerdFiles } from '../containerd/role.ts'
 import { snapshotTimerAbsent } from '../etcd-snapshots/role.ts'
+import { cleanupRulesFile, kubernetesFiles } from '../kubernetes/role.ts'
 import { loadBalancer } from '../load-balancer/role.ts'
 import { nameServer } from '../name-server/role.ts'
-import { claimsExportAbsent, claimsFolderIn } from '../nfs-server/claims-export.ts'
+import { claimsFolderIn } from '../nfs-server/claims-export.ts'
+import { exportsWithdrawn, recordedExportsScript } from '../nfs-server/export-record.ts'
 import { nfsServer } from '../nfs-server/role.ts'
+import { registryFiles, registrySettings } from '../registry/role.ts'
 import { serviceNetworkAbsent } from '../service-network/role.ts'
 import { packagesRemoved } from './packages.ts'
 
@@ -80,15 +87,23 @@ export const softwareAbsent = defineRole({
     }
     return [
       isNode && [systemdUnitAbsent('api-proxy'), snapshotTimerAbsent, ...serviceNetworkAbsent()],
+      // Any host may have been the storage host.
+      exportsWithdrawn(isStorage ? [view.varsOf(nfsServer).path] : []),
       isStorage && storageServicesAbsent(view),
+      withOriginalsRestored(registryFiles, registryAbsent()),
       fileSet('registries', [], reloadGuard),
       fileSet('drop-ins', []),
       upstreamAccess([]),
-      packagesRemoved(packages, staying => (isNode ? containerdAbsent(staying) : [])),
-      isNode && nodeSettingsAbsent(),
+      packagesRemoved(packages, staying =>
+        isNode ? [withOriginalsRestored(containerdFiles, containerdAbsent(staying))] : [],
+      ),
+      isNode && [
+        withOriginalsRestored(kubernetesFiles, [aptRepositoryAbsent('kubernetes'), fileAbsent(cleanupRulesFile)]),
+        treeAbsent('/etc/api-proxy'),
+      ],
       isStorage && loadBalancer.resources({ installed: false }, view),
       treeAbsent(builderFolder),
-      hostsEntriesAbsent(view.host),
+      withOriginalsRestored(baseFiles, [...(isNode ? kernelSettingsAbsent() : []), ...hostsEntriesAbsent(view.host)]),
     ]
   },
 })
@@ -96,34 +111,32 @@ export const softwareAbsent = defineRole({
 const builderFolder = '/var/lib/andamio/builder'
 
 const inUseScript = (view: RoleView): string => sh`
+recorded=$({ ${raw(recordedExportsScript)}; } | awk '{ print $2; print $2 claims }' claims=${claimsFolderIn('')})
 grep -hs '^[[:space:]]*[^#[:space:]]' /etc/exports /etc/exports.d/*.exports | cut -d ' ' -f 1 |
-  grep -qvxF -e ${view.varsOf(nfsServer).path} -e ${claimsFolderIn(view.varsOf(nfsServer).path)} -e ${scheduledSnapshotFolder} && echo nfs-kernel-server
+  grep -qvxF -e "$recorded" -e ${view.varsOf(nfsServer).path} -e ${claimsFolderIn(view.varsOf(nfsServer).path)} -e ${scheduledSnapshotFolder} && echo nfs-kernel-server
 grep -qsE '^[^#].*[[:space:]]nfs4?[[:space:]]' /etc/fstab && echo nfs-common
 [ -e /etc/haproxy/lab ] || [ -e /etc/api-proxy ] || echo haproxy
 [ -e ${builderFolder} ] || printf '%s\n' buildah netavark`
 
 const storageServicesAbsent = (view: RoleView): readonly AnyResource[] => [
-  nfsExportAbsent(view.varsOf(nfsServer).path),
-  ...claimsExportAbsent(claimsFolderIn(view.varsOf(nfsServer).path)),
   nfsExportAbsent(scheduledSnapshotFolder),
   fileAbsent('/etc/nfs.conf.d/andamio.conf'),
-  ...['docker-registry', 'docker-registry-pull'].map(systemdUnitAbsent),
-  ...['tls.crt', 'tls.key', 'htpasswd', 'pull.htpasswd', 'push.yml', 'pull.yml'].map(name =>
-    fileAbsent(`/etc/docker/registry/${name}`),
-  ),
   ...nameServer.resources({ installed: false }, view),
+]
+
+const registryAbsent = (): readonly AnyResource[] => [
+  systemdUnitAbsent('docker-registry'),
+  ...registrySettings.map(fileAbsent),
+  systemdUnitAbsent('docker-registry-pull'),
 ]
 
 /** Docker uses containerd too, from the same repository. */
 const containerdAbsent = (staying: readonly string[]): readonly AnyResource[] =>
   staying.some(name => name === 'containerd.io' || name === 'containerd')
-    ? []
+    ? certsFiles.map(fileAbsent)
     : [aptRepositoryAbsent('docker'), treeAbsent('/etc/containerd'), treeAbsent('/var/lib/containerd')]
 
-const nodeSettingsAbsent = (): readonly AnyResource[] => [
-  aptRepositoryAbsent('kubernetes'),
-  treeAbsent('/etc/api-proxy'),
-  fileAbsent('/etc/tmpfiles.d/pod-network.conf'),
+const kernelSettingsAbsent = (): readonly AnyResource[] => [
   command({
     id: 'allow swap from the next boot on',
     reason: 'swap.target has no file of its own',
