@@ -48,7 +48,7 @@ kind: StorageClass
 metadata:
   name: lento-compartido
 provisioner: andamio.dev/nfs
-mountOptions: [nfsvers=4.1, hard, noatime]
+mountOptions: <%= it.storage.mountOptions() %>
 ---
 # All nodes write to this one: see `every-node`.
 apiVersion: v1

@@ -9,7 +9,7 @@ spec:
   accessModes: [ReadWriteMany]
   persistentVolumeReclaimPolicy: Retain
   storageClassName: ""
-  mountOptions: [nfsvers=4.1, hard, noatime]
+  mountOptions: <%= it.storage.mountOptions() %>
   claimRef:
     namespace: probe
     name: probe-claim

@@ -137,7 +137,7 @@ metadata:
   name: nfs
 provisioner: andamio.dev/nfs
 reclaimPolicy: Delete
-mountOptions: [nfsvers=4.1, hard, noatime]
+mountOptions: <%= it.storage.mountOptions() %>
 ---
 # One instance makes and removes the folders of the NFS export, as root for the same reason. It also serves the
 # ReadWriteMany claims of the other classes.

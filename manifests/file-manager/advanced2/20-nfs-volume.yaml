@@ -10,7 +10,7 @@ spec:
   persistentVolumeReclaimPolicy: Retain
   storageClassName: ""
   # No caching of directory attributes or failed lookups, so that all servers list a new file at once.
-  mountOptions: [nfsvers=4.1, hard, noatime, lookupcache=pos, acdirmin=0, acdirmax=0]
+  mountOptions: <%= it.storage.mountOptions('lookupcache=pos', 'acdirmin=0', 'acdirmax=0') %>
   claimRef:
     namespace: default
     name: nfs-pvc

@@ -10,7 +10,7 @@ import { play } from './stage.ts'
 /** The manifests of the project. */
 export function own(): void {
   step("the project's own manifests are accepted unchanged, and a second run changes nothing", async () => {
-    const storage = { address: '10.0.0.20', path: '/srv' }
+    const storage = { address: '10.0.0.20', path: '/srv', mountOptions: () => '[hard]' }
     const data = {
       images,
       network: flannelVars.vars,
