@@ -19,7 +19,8 @@ const blankHosts = ({ lab }: ProviderContext): Provider => ({
   operatorAddress: () => undefined,
   create: () => ({ shared: [], hosts: new Map() }),
   destroy: () => ({ shared: [], hosts: new Map() }),
-  pristine: (host, kind, id) => predictFirstBootProbe(host, kind, id),
+  // Only hosts that exist are asked for their originals, so no image has a record of them.
+  pristine: (host, kind, id) => (kind === 'originals' ? { is: 'absent' } : predictFirstBootProbe(host, kind, id)),
 })
 
 vi.mock('../lab/inventory/providers.ts', async original => ({
