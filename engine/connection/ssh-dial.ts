@@ -3,7 +3,7 @@ import type { Duplex } from 'node:stream'
 import type { LimitFunction } from 'p-limit'
 import pLimit from 'p-limit'
 import { AbortError } from 'p-retry'
-import type { AnyAuthMethod, ConnectConfig, ParsedKey, SignCallback, SigningRequestOptions } from 'ssh2'
+import type { AnyAuthMethod, ConnectConfig, KexAlgorithm, ParsedKey, SignCallback, SigningRequestOptions } from 'ssh2'
 import { AndamioError, exitCode } from '../errors.ts'
 import type { SshEndpoint } from './connection.ts'
 import { firstLine, LockedOutError, openWithTimeout, unreachable } from './failures.ts'
@@ -26,7 +26,8 @@ export interface DialOptions {
 /** ML-KEM first, and AES-GCM, because Node has it in native code; nothing with SHA-1, CBC or DSA. */
 const algorithms = {
   kex: [
-    'mlkem768x25519-sha256',
+    // The types of ssh2 are those of its version 1.
+    'mlkem768x25519-sha256' as KexAlgorithm,
     'curve25519-sha256',
     'curve25519-sha256@libssh.org',
     'ecdh-sha2-nistp256',

@@ -71,8 +71,9 @@ test('so does crictl, for a cluster that is built by hand', async () => {
 test('adds all repositories before any role of the play installs a package', () => {
   for (const role of [containerd, kubernetes]) {
     const view = viewOf({ host: 'cp' })
+    const vars = { ...containerd.vars, ...kubernetes.vars }
     const repositories = (resources: readonly AnyResource[] = []) =>
       resources.filter(({ kind }) => kind === 'apt-repository').length
-    expect([repositories(role.sources?.({}, view)), repositories(role.resources({}, view))]).toEqual([1, 0])
+    expect([repositories(role.sources?.(vars, view)), repositories(role.resources(vars, view))]).toEqual([1, 0])
   }
 })
