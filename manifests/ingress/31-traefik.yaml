@@ -112,6 +112,11 @@ spec:
             - --providers.kubernetesingressnginx.upstreamkeepalivetimeout=1
             # Otherwise a pattern with `pathType: Prefix` rejects the whole Ingress.
             - --providers.kubernetesingressnginx.strictvalidatepathtype=false
+            # Otherwise a buffer for responses limits requests to 1 MB, whatever their Ingress allows.
+            - --providers.kubernetesingressnginx.proxybodysize=0
+<% if (it.ingress.customHeaders.length > 0) { -%>
+            - --providers.kubernetesingressnginx.globalallowedresponseheaders=<%= it.ingress.customHeaders.join() %>
+<% } -%>
 <% } %>
 <% if (it.ingress.hasGatewayApi) { %>
             - --providers.kubernetesgateway=true
@@ -173,7 +178,16 @@ spec:
               mountPath: /configuration
             - name: certificate
               mountPath: /certificate
+<% if (it.ingress.nginxClasses.length > 0) { -%>
+            # Buffered requests and responses go to files here.
+            - name: buffers
+              mountPath: /tmp
+<% } -%>
       volumes:
+<% if (it.ingress.nginxClasses.length > 0) { -%>
+        - name: buffers
+          emptyDir: {}
+<% } -%>
         - name: configuration
           configMap:
             name: traefik

@@ -12,7 +12,7 @@ import { describeAdmission } from './admission.ts'
 import { browserAccess, describeAccess } from './browser.ts'
 import { checks } from './checks.ts'
 import * as loadBalancerChecks from './load-balancer-checks.ts'
-import { listNginxClasses, nginxController } from './nginx.ts'
+import { listCustomHeaders, listNginxClasses, nginxController } from './nginx.ts'
 
 export default defineSystem({
   name: 'ingress',
@@ -27,7 +27,8 @@ export default defineSystem({
     if (!isNodePort(ports.http) || ports.http === ports.https) throw invalidPortError(ports)
     const dependents = listDependents(view)
     const hasGatewayApi = gatewayApi === 'always' || dependents.some(({ data }) => data?.needsGatewayApi)
-    const nginxClasses = listNginxClasses(objectsIn(...listApps(view)))
+    const objects = objectsIn(...listApps(view))
+    const nginxClasses = listNginxClasses(objects)
     return {
       images: ['ingress', 'toolbox'],
       manifests: ['ingress'],
@@ -40,6 +41,7 @@ export default defineSystem({
         podPorts: hasGatewayApi ? { http: 80, https: 443 } : { http: 8000, https: 8443 },
         nginxClasses: installed || dependents.some(use => hasIngressOf(nginxClasses, use)) ? nginxClasses : [],
         nginxController,
+        customHeaders: listCustomHeaders(objects),
         admission: () => describeAdmission(view),
         // The system load-balancers gives Traefik's Service an external IP.
         type: isBalanced ? 'LoadBalancer' : 'NodePort',

@@ -41,8 +41,10 @@ export async function startTraefik({ api, controlPlane }: Cluster, view: RoleVie
   const KUBECONFIG = join(controlPlane.folder, 'traefik.conf')
   writeFileSync(KUBECONFIG, stringify(config))
   const args = stringsAt(containerOf(view), 'args').filter(arg => !arg.includes('providers.file'))
+  // The root of its container is read-only.
+  const hasTmp = stringsAt(containerOf(view), 'volumeMounts.mountPath').includes('/tmp')
   return spawn('traefik', [...args, '--log.level=FATAL'], {
-    env: { PATH: process.env.PATH, KUBECONFIG },
+    env: { PATH: process.env.PATH, KUBECONFIG, TMPDIR: hasTmp ? controlPlane.folder : '/proc' },
     stdio: 'inherit',
   })
 }
