@@ -1,6 +1,8 @@
 import {
+  type Alias,
   type Document,
   isAlias,
+  isCollection,
   isMap,
   isPair,
   isScalar,
@@ -24,7 +26,8 @@ export type Path = readonly (string | number)[]
 
 /** Far more than a thousand hosts need, with their logins and comments. */
 const MAX_CHARACTERS = 1024 * 1024
-const MAX_ALIASES = 100
+const MAX_ALIASES = 4000
+const MAX_EXPANDED_CHARACTERS = 4 * MAX_CHARACTERS
 const MAX_DEPTH = 40
 const tooDeep = `is nested more than ${MAX_DEPTH} levels deep`
 /** Locating a problem takes time proportional to the file's size, so validation stops after this many. */
@@ -49,6 +52,7 @@ export class InventoryDocument {
   readonly #document: Document
   readonly #lines: LineCounter
   readonly #problems: InventoryProblem[] = []
+  readonly #anchors = new Map<Alias, Node | undefined>()
 
   /** Throws `InventoryError` if the text is not YAML, or exceeds the limits. */
   constructor(file: string, text: string) {
@@ -63,15 +67,16 @@ export class InventoryDocument {
       const parseOptions = { lineCounter: this.#lines, prettyErrors: false, version: '1.2', uniqueKeys: false } as const
       this.#document = parseDocument(text, { ...parseOptions, merge: true })
       this.#refuseBadSyntax(text)
+      this.#findAnchors()
       this.#refuseInvalidNodes()
+      if (this.#measureExpanded(this.#document.contents) > MAX_EXPANDED_CHARACTERS)
+        throw this.#fileError('its aliases expand to too much data')
       this.#reportDuplicateKeys()
-      this.value = this.#document.toJS({ maxAliasCount: MAX_ALIASES }) as Json
+      this.value = this.#document.toJS({ maxAliasCount: -1 }) as Json
     } catch (error) {
       if (error instanceof InventoryError) throw error
-      // The parser recurses, and counts expanded aliases: both limits end in exceptions.
-      if (!(error instanceof ReferenceError)) throw this.#fileError(tooDeep)
-      const bomb = error.message.startsWith('Excessive')
-      throw this.#fileError(bomb ? 'its aliases expand to too much data' : error.message)
+      // An alias without an anchor, or else the parser's recursion has overflowed the stack.
+      throw this.#fileError(error instanceof ReferenceError ? error.message : tooDeep)
     }
   }
 
@@ -120,7 +125,7 @@ export class InventoryDocument {
     let node = this.#document.contents as Node | null
     let offset = node?.range?.[0] ?? 0
     for (const [depth, step] of path.entries()) {
-      if (isAlias(node)) node = node.resolve(this.#document) ?? null
+      if (isAlias(node)) node = this.#anchors.get(node) ?? null
       if (isMap(node)) {
         const pair = this.#entry(node, String(step))
         if (pair === undefined) break
@@ -133,7 +138,7 @@ export class InventoryDocument {
         offset = node?.range?.[0] ?? offset
       } else break
     }
-    return { node: isAlias(node) ? (node.resolve(this.#document) ?? null) : node, offset }
+    return { node: isAlias(node) ? (this.#anchors.get(node) ?? null) : node, offset }
   }
 
   /** Returns the effective entry: the last with that name, or else the first from a merge key. */
@@ -146,7 +151,7 @@ export class InventoryDocument {
 
   /** The nodes that the value of a merge key names: one, or a list. */
   #mergedBy(value: unknown): readonly unknown[] {
-    const resolve = (node: unknown) => (isAlias(node) ? node.resolve(this.#document) : node)
+    const resolve = (node: unknown) => (isAlias(node) ? this.#anchors.get(node) : node)
     const source = resolve(value)
     return isSeq(source) ? source.items.map(resolve) : [source]
   }
@@ -203,6 +208,27 @@ export class InventoryDocument {
     this.throwIfAny()
   }
 
+  /** In one pass: the library would search the whole document for each alias. */
+  #findAnchors(): void {
+    const latest = new Map<string, Node>()
+    visit(this.#document, {
+      Node: (_, node) => {
+        if (isAlias(node)) this.#anchors.set(node, latest.get(node.source))
+        else if (node.anchor) latest.set(node.anchor, node)
+      },
+    })
+  }
+
+  /** About as many characters as the node would have without aliases. */
+  #measureExpanded(node: unknown, known = new Map<Node, number>()): number {
+    const sum = (parts: readonly unknown[]) =>
+      parts.reduce<number>((total, part) => total + this.#measureExpanded(part, known), 1)
+    if (isAlias(node)) return sum([this.#anchors.get(node)])
+    if (isPair(node)) return sum([node.key, node.value])
+    if (isCollection(node)) return known.getOrInsertComputed(node, () => sum(node.items))
+    return isScalar(node) ? String(node.value).length + 1 : 1
+  }
+
   #refuseInvalidNodes(): void {
     visit(this.#document, {
       Collection: (_, node, parents) => {
@@ -220,7 +246,7 @@ export class InventoryDocument {
         this.#reportNode(key as Node | null, 'a key must be a name', 'quote it if it is meant to be text')
       },
       Alias: (_, node, parents) => {
-        const source = node.resolve(this.#document)
+        const source = this.#anchors.get(node)
         const isMerged = parents.slice(-2).some(parent => isPair(parent) && isMergeKey(parent.key))
         if (source && parents.includes(source) && !isMerged)
           this.#reportNode(

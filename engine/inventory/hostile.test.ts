@@ -21,10 +21,19 @@ const bomb = (levels: number) =>
         .join(', ')}]`,
   ).join('\n')
 
+it('accepts a thousand hosts with two aliases each, and refuses a bomb by its size', () => {
+  const host = (i: number) => `  h${i}: { <<: *first, groups: *groups, address: h${i}.example }`
+  const first = '  first: &first { groups: &groups [web], address: first.example, port: 2222 }'
+  const lines = ['lab: many', 'provider: static', 'hosts:', first, ...Array.from({ length: 999 }, (_, i) => host(i))]
+  expect(parse(lines.join('\n')).hosts.filter(({ groups }) => groups.includes('web'))).toHaveLength(1000)
+  expect(refusal(bomb(7))?.problems).toMatchObject([{ message: 'its aliases expand to too much data' }])
+})
+
 describe('a hostile inventory', () => {
   it.each([
     ['an alias bomb', bomb(7)],
     ['a long alias bomb', bomb(100)],
+    ['many aliases of a long text', `a: &a ${'x'.repeat(9000)}\nb: [${Array(900).fill('*a').join(',')}]`],
     ['a million aliases', `a: &a x\nb: [${Array(20_000).fill('*a').join(',')}]`],
     ['an alias of itself', 'a: &a [*a]'],
     ['an alias of nothing', 'a: *nowhere'],
