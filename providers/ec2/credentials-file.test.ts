@@ -51,9 +51,18 @@ test.each([
   expect(readPastedKeys()).toBeUndefined()
 })
 
+test("keys above an older [default] are refused, and another profile's are not", () => {
+  const old = clean.replace('PASTED', 'OLD')
+  write(file(), `${keys.join('\n')}\n${old}`)
+  expect(readPastedKeys).toThrow('several sets of keys')
+  write(file(), old.replace('default', 'work') + clean)
+  expect(readPastedKeys()).toBeUndefined()
+})
+
 test.each([
   ['credentials.txt', clean, 'CredentialsProviderError', 'credentials.txt is not read'],
   ['credentials', clean.replace(/aws_session.*/, ''), 'AuthFailure', 'no line aws_session_token'],
+  ['credentials', clean + clean.replace('PASTED', 'OLD'), 'AuthFailure', 'only the last counts'],
 ])('the error names the defect of %s, and no value', (name, content, code, defect) => {
   write(join(home, name), content)
   const { cause } = serviceError(

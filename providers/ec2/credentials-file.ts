@@ -2,7 +2,8 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
-import { decodeTextFile } from '../../engine/inventory/text-file.ts'
+import { usageError } from '../../engine/errors.ts'
+import { decodeTextFile } from '../../engine/state/text-file.ts'
 
 interface Keys {
   readonly accessKeyId: string
@@ -23,9 +24,17 @@ function readDefaultProfileFile(): Buffer {
   }
 }
 
+const withoutComments = (bytes: Buffer): string => decodeTextFile(bytes).replace(/^\s*[#;].*/gm, '')
+
+/** The ids of all keys above the first heading and under `[default]`, in the file's order. */
+const listDefaultKeyIds = (bytes: Buffer): readonly string[] =>
+  withoutComments(bytes)
+    .replace(/^\s*\[(?!default\])[^[]*/gim, '')
+    .match(/(?<=aws_access_key_id[ \t]*=[ \t]*["']?)\w+/gi) ?? []
+
 /** The file's only keys. Undefined if it has several, or another profile than `default`: a guess could bill the wrong account. */
 function parseOnlyKeys(bytes: Buffer): Keys | undefined {
-  const text = decodeTextFile(bytes).replace(/^\s*[#;].*/gm, '')
+  const text = withoutComments(bytes)
   const valuesOf = (name: string): readonly string[] =>
     [...text.matchAll(new RegExp(`${name}[ \\t]*=[ \\t]*["']?([^\\s"']+)`, 'gi'))].map(([, value = '']) => value)
   const [accessKeyId, ...others] = valuesOf('aws_access_key_id')
@@ -35,9 +44,19 @@ function parseOnlyKeys(bytes: Buffer): Keys | undefined {
   return { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) }
 }
 
-/** The keys of a file that the SDK cannot read: in UTF-16, without `[default]` or line feeds, in upper case or in quotes. */
+/**
+ * The keys of a file that the SDK cannot read: in UTF-16, without `[default]` or line feeds, in upper case or in quotes.
+ * Throws `ec2-no-credentials` if keys stand above an older `[default]`: the SDK would bill the older account.
+ */
 export function readPastedKeys(): Keys | undefined {
   const bytes = readDefaultProfileFile()
+  if (/^[^[]*aws_access_key_id/i.test(withoutComments(bytes)) && new Set(listDefaultKeyIds(bytes)).size > 1)
+    throw usageError({
+      code: 'ec2-no-credentials',
+      message: 'There are several sets of keys for AWS, and the first has no heading',
+      place: credentialsFile(),
+      next: `Delete the old keys from ${credentialsFile()}, and put [default] above the new ones.`,
+    })
   const isWellFormed = /^\s*\[default\]\s*(?:$|[#;]).*(?<=\n)\s*aws_access_key_id\s*=(?!\s*["'])/ms.test(
     bytes.toString(),
   )
@@ -50,7 +69,10 @@ export function describeFileDefect(): string {
   // Notepad and TextEdit add an extension.
   const misnamed = ['txt', 'rtf'].map(extension => `${file}.${extension}`).find(existsSync)
   if (misnamed && !existsSync(file)) return `; ${misnamed} is not read: save it as plain text named ${file}`
-  const keys = parseOnlyKeys(readDefaultProfileFile())
+  const bytes = readDefaultProfileFile()
+  if (new Set(listDefaultKeyIds(bytes)).size > 1)
+    return `; ${file} has several sets of keys under [default], and only the last counts: delete the old ones`
+  const keys = parseOnlyKeys(bytes)
   // The ids of temporary keys begin like this.
   const lacksToken = keys?.accessKeyId.startsWith('ASIA') && !keys.sessionToken
   return lacksToken ? `; ${file} has temporary keys, but no line aws_session_token` : ''
