@@ -1,4 +1,5 @@
 /** Converts an endpoint to OpenSSH client options. The endpoint already includes the user's ssh_config. */
+import { usageError } from '../errors.ts'
 import type { SshEndpoint } from './connection.ts'
 
 type SshOption = readonly [keyword: string, value: string]
@@ -80,4 +81,12 @@ const escaped = (word: string): string => word.replace(/[^\w@%+=:,./-]/g, '\\$&'
 
 const escapePercent = (text: string): string => text.replaceAll('%', '%%')
 
-const path = (file: string): string => `"${escapePercent(file).replace(/["\\]/g, '\\$&')}"`
+function path(file: string): string {
+  if (!file.includes('${')) return `"${escapePercent(file).replace(/["\\]/g, '\\$&')}"`
+  throw usageError({
+    code: 'path-unusable',
+    message: `ssh cannot use ${file}`,
+    cause: 'It reads `${` in a path as the start of an environment variable, and has no way to escape that.',
+    next: 'Rename that folder or file.',
+  })
+}
