@@ -100,14 +100,15 @@ export function buildContext(build: AppImage, platform: string): ImageContext {
   try {
     return addTag({ ...build, platform: own, bases, files: listContext(build, sources) }, [text, options])
   } catch (error) {
-    const { path, message } = error as NodeJS.ErrnoException
+    const { code, path, message } = error as NodeJS.ErrnoException
     if (path === undefined) throw error
+    const isGarbled = code === 'ENOENT' && path.includes('\ufffd')
     throw usageError({
       code: 'image-folder',
       message: `A part of the build context of ${build.name} cannot be read`,
       place: path,
-      cause: message,
-      next: 'Make it readable, or list it in the .dockerignore.',
+      cause: isGarbled ? 'its name is not UTF-8' : message,
+      next: `${isGarbled ? 'Rename it' : 'Make it readable'}, or list it in the .dockerignore.`,
     })
   }
 }
