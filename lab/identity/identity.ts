@@ -1,10 +1,10 @@
 // A lab is identified by name, provider and place (docs/adr/0023-lab-identity.md).
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { AndamioError, exitCode, usageError } from '../../engine/errors.ts'
+import { AndamioError, exitCode } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
-import { isYes, promptUser } from '../../engine/play/consent/prompt.ts'
+import { requireConsent } from '../../engine/play/consent/consent.ts'
 import { lockLab } from '../../engine/play/locks/lab-lock.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
@@ -170,7 +170,11 @@ export async function confirmLab(
   warnings: readonly string[],
   signal: AbortSignal,
 ): Promise<void> {
-  const question = `Continue with the lab ${describeLab(identity)} as ${lab.file} describes it? (yes/no) `
-  if (isYes(await promptUser([...warnings, question].join('\n'), signal))) return
-  throw usageError({ code: 'not-confirmed', message: 'Nothing was changed', next: warnings.join('\n') })
+  const text = warnings.join('\n')
+  const prompt = `Continue with the lab ${describeLab(identity)} as ${lab.file} describes it?`
+  await requireConsent(
+    { options: {}, signal },
+    { about: 'harmless', text, prompt },
+    { message: 'Nothing was changed', next: text },
+  )
 }

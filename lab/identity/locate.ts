@@ -7,6 +7,7 @@ import {
   type LabSelection,
   setCommandFlags,
 } from '../../engine/inventory/command-for.ts'
+import { decide } from '../../engine/play/consent/consent.ts'
 import type { Build } from '../../engine/play/ending/unfinished-run.ts'
 import type { LocateContext, LocatedLab } from '../../engine/play/playbook.ts'
 import type { Step } from '../../engine/play/plays/step.ts'
@@ -84,7 +85,7 @@ export async function locateLab(search: LocateContext, purpose: LocateOptions): 
     throw usageError({ code: 'not-confirmed', message, cause: other.cause, next: `${other.next}\n${takeOver}` })
   }
   const doubts = needsLab ? wrongLabWarnings(identity, lab) : []
-  const asks = doubts.length > 0 && locks && !yes && process.stdin.isTTY
+  const asks = doubts.length > 0 && locks && decide({ yes }, 'harmless') === 'ask'
   const warnings = other ? [`${other.cause}\n${other.next}`] : doubts
   return {
     key: identity.key,
