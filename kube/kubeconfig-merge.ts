@@ -8,9 +8,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { type Document, isSeq, parse, parseDocument, visit } from 'yaml'
 import * as z from 'zod'
 import { AndamioError, usageError } from '../engine/errors.ts'
-import { decodeText } from '../engine/inventory/text-file.ts'
 import { writePrivateFile } from '../engine/pki/authority.ts'
-import { readJson } from '../engine/state/atomic.ts'
+import { fileDamaged, readJsonIfIntact, readStored } from '../engine/state/atomic.ts'
+import { decodeText } from '../engine/state/text-file.ts'
 import { ownKubeconfig } from './terminal.ts'
 
 const entries = z.array(z.looseObject({ name: z.string() })).nullish()
@@ -45,7 +45,7 @@ export class MergedContext {
     this.#name = `andamio-${lab}`
     this.#source = join(stateFolder, 'kubeconfig')
     this.#record = join(stateFolder, 'kubeconfig-merged.json')
-    const record = readJson<{ id: string; files: string[] }>(this.#record)
+    const record = readJsonIfIntact<{ id: string; files: string[] }>(this.#record)
     this.#id = record?.id ?? `${this.#name}-${createHash('sha256').update(stateFolder).digest('hex').slice(0, 8)}`
     this.#files = record?.files ?? []
   }
@@ -114,8 +114,13 @@ export class MergedContext {
   }
 
   #desired(): readonly { list: 'clusters' | 'users'; field: string; values: object }[] {
-    const source = parse(readFileSync(this.#source, 'utf8'))
-    return credentials.map(([list, field]) => ({ list, field, values: source[list][0][field] }))
+    const text = readStored(this.#source) ?? ''
+    try {
+      const source = parse(text, { logLevel: 'error' })
+      return credentials.map(([list, field]) => ({ list, field, values: source[list][0][field] }))
+    } catch {
+      throw fileDamaged(this.#source, `Delete ${this.#source}, and run up, which writes it again.`)
+    }
   }
 
   #copyCredentials(document: Document, config: Config): void {

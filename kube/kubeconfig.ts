@@ -1,5 +1,4 @@
 import type { X509Certificate } from 'node:crypto'
-import { readFile } from 'node:fs/promises'
 import { isIPv6 } from 'node:net'
 import { stringify } from 'yaml'
 import { AndamioError, exitCode } from '../engine/errors.ts'
@@ -7,6 +6,7 @@ import { writePrivateFile } from '../engine/pki/authority.ts'
 import { parseCertificate } from '../engine/pki/renewal.ts'
 import { labelLab } from '../engine/report/text.ts'
 import type { Reach } from '../engine/resource/probe.ts'
+import { readStored } from '../engine/state/atomic.ts'
 import { type AdminAccess, fetchAdminConf, serverName } from './api/cluster.ts'
 
 /** First line of every kubeconfig that andamio writes: a file with this line may be overwritten. */
@@ -17,21 +17,15 @@ export const serverOf = ({ address, port }: AdminAccess): string =>
 
 /** The server in a kubeconfig that was written for this lab; undefined if there is no such file. */
 export async function readServer(path: string, lab: string): Promise<string | undefined> {
-  const text = await readIfExists(path)
+  const text = readStored(path)
   return text?.startsWith(marker(lab)) ? /^ +server: (\S+)$/m.exec(text)?.[1] : undefined
 }
 
 /** The client certificate in a kubeconfig, if it has one. */
 export async function readCertificate(path: string): Promise<X509Certificate | undefined> {
-  const [, data = ''] = /^ +client-certificate-data: (\S+)$/m.exec((await readIfExists(path)) ?? '') ?? []
+  const [, data = ''] = /^ +client-certificate-data: (\S+)$/m.exec(readStored(path) ?? '') ?? []
   return parseCertificate(Buffer.from(data, 'base64').toString())
 }
-
-const readIfExists = (path: string): Promise<string | undefined> =>
-  readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined
-    throw error
-  })
 
 /**
  * The cluster's kubeconfig for the operator: one context, named after the lab, with the address at which this machine
@@ -68,7 +62,7 @@ function operatorKubeconfig(lab: string, access: AdminAccess): string {
  * `kubeconfig-not-ours` before it connects, and `no-cluster` with `buildAdvice` as the next step.
  */
 export async function writeKubeconfig(reach: Reach, path: string, buildAdvice: string): Promise<void> {
-  const existing = await readIfExists(path)
+  const existing = readStored(path)
   if (existing !== undefined && !existing.startsWith(marker(reach.lab))) throw foreignKubeconfigError(path, existing)
   const found = await fetchAdminConf(reach)
   if (found.is !== 'present') throw noCluster(reach.lab, buildAdvice, found.is === 'unknown' ? found.why : undefined)

@@ -11,6 +11,7 @@ import type { SocketAddress } from '../engine/play/run/ports.ts'
 import { labelLab } from '../engine/report/text.ts'
 import { quote } from '../engine/shell/quote.ts'
 import { writeFileAtomically } from '../engine/state/atomic.ts'
+import { decodeText, peekText } from '../engine/state/text-file.ts'
 
 interface Settings {
   readonly contexts?: readonly { readonly name: string; readonly context?: { readonly cluster?: string } }[] | null
@@ -94,7 +95,7 @@ export class KubectlSettings {
   }
 
   isSharedAt(server: string): boolean {
-    return existsSync(this.credentialsFile) && readFileSync(this.credentialsFile, 'utf8').includes(`"${server}"`)
+    return peekText(this.credentialsFile).includes(`"${server}"`)
   }
 
   async adviseIfUnusable(asked: LabSelection = {}): Promise<readonly string[]> {
@@ -106,7 +107,7 @@ export class KubectlSettings {
   /** kind, minikube and the clouds' programs add their cluster to the first file of `KUBECONFIG`, and switch to it. */
   async adviseIfForeign(asked: LabSelection = {}): Promise<readonly string[]> {
     // Saves loading the YAML parser.
-    const hasClusters = existsSync(this.file) && readFileSync(this.file, 'utf8').includes('server')
+    const hasClusters = peekText(this.file).includes('server')
     if (!hasClusters || (await this.readState()) !== 'foreign') return []
     // Without the `adminFlags` of other suggestions, which would leave the settings out.
     const back = [
@@ -136,7 +137,7 @@ export class KubectlSettings {
     if (!existsSync(this.file)) return 'default'
     const { parse } = await import('yaml')
     try {
-      const settings: Settings = parse(readFileSync(this.file, 'utf8'), { logLevel: 'error' })
+      const settings: Settings = parse(decodeText(readFileSync(this.file)), { logLevel: 'error' })
       if (settings['current-context'] === this.admin) return 'default'
       const current = settings.contexts?.find(({ name }) => name === settings['current-context'])
       if (!current) return 'unusable'

@@ -29,8 +29,6 @@ type Kind = keyof typeof fileKinds
 
 /** The cause that the user must be told, where a file does not give the result of the clean one. */
 const messages: { readonly [way in keyof typeof ways]?: { readonly [kind in Kind | 'all']?: RegExp | undefined } } = {
-  'UTF-16': { Dockerfile: /UTF-16/ },
-  'big-endian UTF-16': { Dockerfile: /UTF-16/ },
   'UTF-16 without a mark': { all: /UTF-16/ },
   'UTF-16 appended by PowerShell': { all: /UTF-16/ },
   'Windows-1252': { all: /UTF-8/, roster: undefined, Dockerfile: undefined },

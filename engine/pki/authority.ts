@@ -1,9 +1,8 @@
-import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { AndamioError } from '../errors.ts'
 import { Secret } from '../shell/secret.ts'
-import { writeFileAtomically } from '../state/atomic.ts'
-import { daysLeft, renewalReason, renewBeforeDays } from './renewal.ts'
+import { fileDamaged, readJson, readStored, writeFileAtomically } from '../state/atomic.ts'
+import { daysLeft, matchesKey, parseCertificate, renewalReason, renewBeforeDays } from './renewal.ts'
 
 const caValidityDays = 3650
 /** Browsers and Go accept a longer validity, but a lab without an `up` for over a year is probably forgotten. */
@@ -27,7 +26,7 @@ export interface CertificateAuthority {
   existingServer(name: string, names: readonly string[]): Promise<ServerCertificate | undefined>
 }
 
-/** Opens the lab's CA, or creates it on first use. Throws `authority-expired` if it is valid for less than 30 days. */
+/** Opens or creates the lab's CA. Throws `file-damaged`, or `authority-expired` if it is valid for less than 30 days. */
 export async function openCa(stateFolder: string, lab: string): Promise<CertificateAuthority> {
   const existing = await loadExistingCa(stateFolder)
   if (existing) return existing
@@ -41,8 +40,11 @@ export async function openCa(stateFolder: string, lab: string): Promise<Certific
 
 /** Returns the lab's CA if it has one; creates nothing. */
 export async function loadExistingCa(stateFolder: string): Promise<CertificateAuthority | undefined> {
-  const pair = await read(stateFolder, 'ca')
+  const pair = read(stateFolder, 'ca')
   if (!pair) return undefined
+  const next = `Move ${join(stateFolder, 'pki')} away and run up: every host then gets certificates from a new CA.`
+  const parsed = parseCertificate(pair.certificate)
+  if (!parsed) throw fileDamaged(certificateFile(stateFolder, 'ca'), next)
   if (daysLeft(pair.certificate) < renewBeforeDays) {
     const place = certificateFile(stateFolder, 'ca')
     throw new AndamioError({
@@ -50,9 +52,10 @@ export async function loadExistingCa(stateFolder: string): Promise<CertificateAu
       message: `The lab's certificate authority expires in ${Math.floor(daysLeft(pair.certificate))} days.`,
       place,
       cause: `It was issued with a validity of ${caValidityDays} days.`,
-      next: `Move ${join(stateFolder, 'pki')} away and run up: every host then gets certificates from a new CA.`,
+      next,
     })
   }
+  if (!matchesKey(parsed, pair.key)) throw fileDamaged(keyFile(stateFolder, 'ca'), next)
   return authority(stateFolder, pair)
 }
 
@@ -63,7 +66,7 @@ interface Pair {
 
 function authority(stateFolder: string, ca: Pair): CertificateAuthority {
   const existingServer = async (name: string, names: readonly string[]): Promise<ServerCertificate | undefined> => {
-    const pair = await read(stateFolder, name)
+    const pair = read(stateFolder, name)
     return pair && renewalReason(pair, ca.certificate, names) === undefined ? asServer(pair) : undefined
   }
   const server = async (
@@ -87,34 +90,15 @@ const asServer = (pair: Pair): ServerCertificate => ({ certificate: pair.certifi
 const keyFile = (stateFolder: string, name: string): string => join(stateFolder, 'pki', `${name}.key`)
 const certificateFile = (stateFolder: string, name: string): string => join(stateFolder, 'pki', `${name}.crt`)
 
-async function read(stateFolder: string, name: string): Promise<Pair | undefined> {
-  const texts = await Promise.all([keyFile, certificateFile].map(file => readIfExists(file(stateFolder, name))))
-  const [key, certificate] = texts
+function read(stateFolder: string, name: string): Pair | undefined {
+  const [key, certificate] = [keyFile, certificateFile].map(file => readStored(file(stateFolder, name)))
   return key === undefined || certificate === undefined ? undefined : { key, certificate }
-}
-
-async function readIfExists(file: string): Promise<string | undefined> {
-  try {
-    return await readFile(file, 'utf8')
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
-  }
 }
 
 /** Writes a file that only its owner can read. */
 export const writePrivateFile = async (path: string, content: string | Uint8Array): Promise<void> =>
   writeFileAtomically(path, content)
 
-/**
- * Reads JSON written by `writePrivateFile` and validates it with `schema`; undefined if there is none. Throws the
- * errors of `schema`.
- */
-export async function readPrivateJson<T>(path: string, schema: { parse(value: unknown): T }): Promise<T | undefined> {
-  try {
-    return schema.parse(JSON.parse(await readFile(path, 'utf8')))
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
-  }
-}
+/** Reads JSON written by `writePrivateFile`; undefined if there is none. Throws `file-damaged` if `schema` refuses it. */
+export const readPrivateJson = async <T>(path: string, schema: { parse(value: unknown): T }): Promise<T | undefined> =>
+  readJson(path, { schema, next: `Delete ${path}, and run up, which makes new credentials.` })

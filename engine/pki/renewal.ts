@@ -52,7 +52,7 @@ export function namesOf(certificate: X509Certificate): string[] {
 export const sortNames = (names: readonly string[]): string[] =>
   names.map(name => (isIP(name) === 6 ? new URL(`http://[${name}]`).hostname.slice(1, -1) : name)).sort()
 
-function matchesKey(certificate: X509Certificate, key: string): boolean {
+export function matchesKey(certificate: X509Certificate, key: string): boolean {
   try {
     return certificate.checkPrivateKey(createPrivateKey(key))
   } catch {

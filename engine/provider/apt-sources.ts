@@ -1,7 +1,8 @@
-import { readdir, readFile } from 'node:fs/promises'
+import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { InventoryHost, LabHosts } from '../inventory/lab.ts'
 import type { HostFieldsOf, SettingsOf } from '../inventory/provider-fields.ts'
+import { peekText } from '../state/text-file.ts'
 
 /** Debian releases for local hosts, with their version numbers. The first is the default. */
 export const debianReleases = { bookworm: '12', trixie: '13' } as const
@@ -117,8 +118,7 @@ function parseOneLine(text: string): Source[] {
 export async function machineArchives(): Promise<readonly DebianArchive[]> {
   const folder = '/etc/apt/sources.list.d'
   const names = (await readdir(folder).catch(() => [])).filter(name => /\.(?:list|sources)$/.test(name)).sort()
-  const textOf = (path: string): Promise<string> => readFile(path, 'utf8').catch(() => '')
   const paths = ['/etc/apt/sources.list', ...names.map(name => join(folder, name))]
-  const archives = debianArchives(await Promise.all(paths.map(async name => ({ name, text: await textOf(name) }))))
+  const archives = debianArchives(paths.map(name => ({ name, text: peekText(name) })))
   return archives.length > 0 ? archives : defaultDebianArchives
 }

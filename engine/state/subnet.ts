@@ -3,7 +3,7 @@ import { readdir } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import ipaddr from 'ipaddr.js'
 import type { Change, Failure } from '../report/events.ts'
-import { readJson, writeFileAtomically } from './atomic.ts'
+import { readJson, readJsonIfIntact, writeFileAtomically } from './atomic.ts'
 
 /** An IPv4 network such as `10.55.0.0/24`. */
 export type Cidr = string
@@ -90,8 +90,9 @@ export interface NetworkRecord {
   readonly addresses: Readonly<Record<string, string>>
 }
 
-/** Undefined if the lab has no network yet. */
-export const readRecord = (file: string): NetworkRecord | undefined => readJson<NetworkRecord>(file)
+/** Undefined if the lab has no network yet. Throws `file-damaged`: new addresses could cut the hosts off. */
+export const readRecord = (file: string): NetworkRecord | undefined =>
+  readJson(file, { next: `Delete ${file}. Then down works; up assigns the addresses again, and they may differ.` })
 
 export const writeRecord = (file: string, record: NetworkRecord): void =>
   writeFileAtomically(file, `${JSON.stringify(record, undefined, 2)}\n`)
@@ -112,7 +113,7 @@ export async function subnetsOfOtherLabs(file: string): Promise<string[]> {
   const entries = await readdir(dirname(own), { withFileTypes: true }).catch(() => [])
   return entries
     .filter(entry => (entry.isDirectory() || entry.isSymbolicLink()) && entry.name !== basename(own))
-    .flatMap(({ name }) => readRecord(join(dirname(own), name, basename(file)))?.subnet ?? [])
+    .flatMap(({ name }) => readJsonIfIntact<NetworkRecord>(join(dirname(own), name, basename(file)))?.subnet ?? [])
 }
 
 /** A lab whose inventory sets no subnet keeps its current subnet. */

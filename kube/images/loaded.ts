@@ -1,12 +1,12 @@
 // The images of `andamio image`: their names, and the record of them in the state folder.
 
-import { readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import * as z from 'zod'
 import { AndamioError, usageError } from '../../engine/errors.ts'
 import { writePrivateFile } from '../../engine/pki/authority.ts'
 import { defineFact } from '../../engine/play/roles/fact.ts'
+import { readJson } from '../../engine/state/atomic.ts'
 import { labRegistry } from '../registry/identity.ts'
 import { images as clusterImages } from '../versions.ts'
 import { normalizeImageName } from './dockerfile.ts'
@@ -82,11 +82,10 @@ const fileIn = (stateFolder: string): string => join(stateFolder, 'loaded-images
 /** Throws `image-record`: if a damaged record counted as empty, pods would get public images of the same names. */
 export function readLoaded(stateFolder: string): LoadedRecord {
   try {
-    const { images, obsolete } = recordFile.parse(JSON.parse(readFileSync(fileIn(stateFolder), 'utf8')))
+    const { images = [], obsolete = [] } = readJson(fileIn(stateFolder), { schema: recordFile }) ?? {}
     return { images, obsolete }
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
-    if (code === 'ENOENT') return { images: [], obsolete: [] }
     throw new AndamioError({
       code: 'image-record',
       message: 'The list of loaded images cannot be read',

@@ -14,7 +14,7 @@ import type { Run } from '../../engine/play/run/run.ts'
 import { sharedTarget } from '../../engine/play/steps/hosts.ts'
 import { type Daemon, daemonState, isDaemonRunning, startDaemon, stopDaemon } from '../../engine/process/daemon.ts'
 import type { Event } from '../../engine/report/events.ts'
-import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+import { readJsonIfIntact, writeFileAtomically } from '../../engine/state/atomic.ts'
 import { domainOf } from '../../roles/load-balancer/ingress-vars.ts'
 import { type ClientPort, clientPorts } from '../inventory/client-ports.ts'
 import { systemsIn } from '../inventory/lab-systems.ts'
@@ -113,7 +113,7 @@ export const resumeForward = (): Step =>
       if (run.options.check || run.hosts.isPartial || !existsSync(portsFile(run))) return
       let ports: readonly string[] = []
       try {
-        ports = readJson<string[]>(portsFile(run)) ?? []
+        ports = readJsonIfIntact<string[]>(portsFile(run)) ?? []
         const { taken, awaitsApi } = await startBackgroundForward(run, ports)
         for (const forward of taken) run.ending.remind(describeTaken(run, forward))
         if (awaitsApi) run.ending.remind(describeMissingApi(run))
@@ -141,7 +141,7 @@ export const forwardCommand = ({ lab }: Run, ports: readonly string[] = []): str
 
 /** Whether the background forward has all ports. */
 export const isForwardingAll = async (run: Run): Promise<boolean> =>
-  (await isDaemonRunning(daemonId(run))) && readJson<string[]>(portsFile(run))?.length === 0
+  (await isDaemonRunning(daemonId(run))) && readJsonIfIntact<string[]>(portsFile(run))?.length === 0
 
 export const hasIngress = (run: Run): boolean => systemsIn(run).some(({ system }) => system.name === 'ingress')
 

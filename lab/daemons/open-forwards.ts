@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import type { Run } from '../../engine/play/run/run.ts'
 import { sharedTarget } from '../../engine/play/steps/hosts.ts'
 import { isAlive, ownIdentity, type ProcessIdentity } from '../../engine/process/identity.ts'
-import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+import { readJsonIfIntact, writeFileAtomically } from '../../engine/state/atomic.ts'
 import { foldersIn } from '../../engine/state/layout.ts'
 import { domainOf } from '../../roles/load-balancer/ingress-vars.ts'
 import type { WebAccess } from '../inventory/web-names.ts'
@@ -44,7 +44,7 @@ export async function startRecord(run: Run): Promise<(open: OpenForward) => void
 async function listOpenForwards(run: Run): Promise<readonly OpenForward[]> {
   const records = foldersIn(folderOf(run))
     .filter(name => name.endsWith('.json'))
-    .flatMap(name => readJson<OpenRecord>(join(folderOf(run), name)) ?? [])
+    .flatMap(name => readJsonIfIntact<OpenRecord>(join(folderOf(run), name)) ?? [])
   const alive = await Promise.all(records.map(async record => ((await isAlive(record.process)) ? record : [])))
   return [(await findBackgroundForward(run)) ?? [], ...alive].flat()
 }

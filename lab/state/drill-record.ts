@@ -1,11 +1,12 @@
 // A drill's record is a file in the lab's folder, kept from before its first change until repair or undo.
 import { existsSync } from 'node:fs'
-import { readFile, rm } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { writePrivateFile } from '../../engine/pki/authority.ts'
 import type { Run } from '../../engine/play/run/run.ts'
+import { readStored } from '../../engine/state/atomic.ts'
 import { type Fault, type HostFault, isFault } from '../../kube/faults/faults.ts'
 
 export interface DrillRecord {
@@ -30,8 +31,8 @@ export const isDrillActive = (run: LabContext): boolean => existsSync(fileOf(run
 
 /** Undefined if no drill is active. Throws `drill-unreadable`. */
 export async function readDrillRecord(run: LabContext): Promise<DrillRecord | undefined> {
-  if (!isDrillActive(run)) return undefined
-  const text = await readFile(fileOf(run), 'utf8')
+  const text = readStored(fileOf(run))
+  if (text === undefined) return undefined
   try {
     const record = JSON.parse(text) as DrillRecord
     if (record.faults.every(isFault)) return record

@@ -1,7 +1,8 @@
 // Everything that andamio keeps in a lab's state folder. Whatever else lies there is the user's.
-import { readFileSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { join } from 'node:path'
 import { foldersIn, listCheckpoints, listContents } from '../../engine/state/layout.ts'
+import { peekText } from '../../engine/state/text-file.ts'
 
 /** `reader` is every command that does not take the lab's lock. */
 export type Command = 'up' | 'backup' | 'restore' | 'drill' | 'checkpoint' | 'reader'
@@ -31,7 +32,7 @@ function describeKubectlUsers(stateFolder: string): readonly string[] {
   const folder = join(stateFolder, 'kubectl')
   return foldersIn(folder)
     .flatMap(name => (/^config(\.\d+)?$/.test(name) ? join(folder, name) : []))
-    .filter(file => /^users:\s+- |"users":\s*\[\s*\{/m.test(readFileSync(file, 'utf8')))
+    .filter(file => /^users:\s+- |"users":\s*\[\s*\{/m.test(peekText(file)))
     .map(file => `the credentials that you have added to ${file}`)
 }
 

@@ -1,5 +1,5 @@
 // What commands say about work that has begun and not ended. The table of entries decides which commands it concerns.
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { AndamioError, exitCode } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
@@ -8,7 +8,7 @@ import type { Run } from '../../engine/play/run/run.ts'
 import { labelLab } from '../../engine/report/text.ts'
 import { endDrillHint } from './drill-record.ts'
 import { type Command, type EntryName, stateEntries } from './entries.ts'
-import { restoreMarker } from './restore-marker.ts'
+import { readRestoreCommand, restoreMarker } from './restore-marker.ts'
 
 type Lab = Pick<Run, 'lab' | 'stateFolder'>
 
@@ -18,7 +18,7 @@ interface Messages {
   warning?(lab: Lab): string | undefined
 }
 
-const adviseOnRestore = (lab: Lab): string => `Complete it: ${readFileSync(restoreMarker(lab), 'utf8').trim()}`
+const adviseOnRestore = (lab: Lab): string => `Complete it: ${readRestoreCommand(lab)}`
 
 const messages: readonly Messages[] = [
   {

@@ -114,7 +114,7 @@ export class TestMachine {
       options: { playbook: name, check, yes, pruneData },
       command: name,
       reporters: [{ on: () => onEvent?.(), close: async () => undefined }],
-      provider: context => this.#provider(context),
+      provider: context => this.provider(context),
       ...context,
     })
     const changes = events.flatMap(one =>
@@ -127,7 +127,7 @@ export class TestMachine {
     return { exit, events, failure, folder, changes, warnings: [...new Set(warnings)] }
   }
 
-  async #provider(context: ProviderContext): Promise<Provider> {
+  async provider(context: ProviderContext): Promise<Provider> {
     const polling = { limit: 5, every: 0.01 }
     switch (context.lab.provider) {
       case 'static':

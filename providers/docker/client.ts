@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto'
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import pRetry from 'p-retry'
 import * as z from 'zod'
 import { AndamioError } from '../../engine/errors.ts'
+import { fileDamaged, readStored } from '../../engine/state/atomic.ts'
 import type { LabLayout } from '../../engine/state/layout.ts'
 import {
   type CallTool,
@@ -33,7 +34,9 @@ export const ownerFile = ({ loginKey }: LabLayout): string => `${loginKey}.owner
 /** Id of the state folder that owns the containers. Undefined if it has no lab yet. */
 export function ownerOf(layout: LabLayout): string | undefined {
   const { loginKey } = layout
-  if (existsSync(ownerFile(layout))) return readFileSync(ownerFile(layout), 'utf8')
+  const recorded = readStored(ownerFile(layout))
+  if (recorded !== undefined && !/^[0-9a-f]{16}$/.test(recorded)) throw fileDamaged(ownerFile(layout))
+  if (recorded) return recorded
   if (!existsSync(`${loginKey}.pub`)) return undefined
   return createHash('sha256').update(readPublicKey(loginKey)).digest('hex').slice(0, 16)
 }

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { fingerprint } from '../../engine/connection/host-key.ts'
 import { makeKeyPair } from '../../engine/connection/ssh-keys.ts'
@@ -7,9 +7,9 @@ import { backoff, notYet, pollUntil } from '../../engine/process/poll.ts'
 import type { HostWriter } from '../../engine/resource/host.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
-import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { readStored, writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { HostLayout } from '../../engine/state/layout.ts'
-import { readPrivateKey, readPublicKey } from '../shared/keys.ts'
+import { fingerprintOf, readPrivateKey, readPublicKey } from '../shared/keys.ts'
 import type { Account } from './account.ts'
 import { createOnce, type Ec2Lab, filterOwned, labTags, namePrefix, requireOwned, waitUntilListed } from './lab.ts'
 import { removeAll } from './removal.ts'
@@ -49,8 +49,7 @@ export function pinHostKeys(host: string, layout: HostLayout, keys: readonly str
 
 /** Host keys in the host's known_hosts. */
 export function knownKeys(host: string, layout: HostLayout): readonly string[] {
-  if (!existsSync(layout.knownHosts)) return []
-  return readFileSync(layout.knownHosts, 'utf8')
+  return (readStored(layout.knownHosts) ?? '')
     .split('\n')
     .flatMap(line => (line.startsWith(`${host} `) ? [line.slice(host.length + 1)] : []))
 }
@@ -200,9 +199,12 @@ until ssh-keyscan -T 2 -t ed25519 127.0.0.1 2>/dev/null | cut -d ' ' -f 2,3 | gr
   sleep 0.5
 done`
 
-/** `SHA256:...` of the key pair at this path; undefined if there is none. */
-const fingerprintOf = (path: string): string | undefined =>
-  existsSync(`${path}.pub`) ? fingerprint(Buffer.from(readPublicKey(path).split(' ')[1] ?? '', 'base64')) : undefined
+/** Repairs a damaged journal: the key pair that has the lab's login key also has the lab's id. */
+export async function recoverLabId({ journal, account, layout }: Ec2Lab): Promise<void> {
+  const own = journal.isDamaged && fingerprintOf(layout.loginKey)
+  const id = own && (await account.keys.get()).find(key => key.fingerprint === own)?.lab
+  if (id) journal.initialize(id)
+}
 
 type KeyPairState = { readonly names: readonly string[]; readonly fingerprint: string; readonly desired: string }
 

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+import { readJsonIfIntact, writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { Clock } from './retry.ts'
 
 /** A request to AWS whose result is not listed there yet. */
@@ -41,6 +42,10 @@ export class Journal {
   /** Undefined until the lab has an id. */
   get id(): string | undefined {
     return this.#read()?.id
+  }
+
+  get isDamaged(): boolean {
+    return existsSync(this.file) && this.id === undefined
   }
 
   /** Gives the lab its id, by default a new one. */
@@ -108,7 +113,7 @@ export class Journal {
   }
 
   #read(): JournalFile | undefined {
-    return readJson<JournalFile>(this.file)
+    return readJsonIfIntact<JournalFile>(this.file)
   }
 
   #write(contents: JournalFile): void {

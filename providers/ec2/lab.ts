@@ -163,7 +163,8 @@ export async function findNameConflict(
   // Resources without a lab id belong to no lab.
   const conflict = resources.find(one => one.lab !== undefined && one.lab !== journal.id)
   if (conflict === undefined || filterOwned(lab, resources).length > 0) return undefined
-  const known = journal.id === undefined ? 'has no lab id' : `has the id ${journal.id}, which no resource has`
+  const lack = journal.isDamaged ? 'is damaged' : 'has no lab id'
+  const known = journal.id === undefined ? lack : `has the id ${journal.id}, which no resource has`
   return {
     code: 'lab-name-taken',
     message: `The account has a lab ${name} in ${account.region}, which was not made from this state folder`,

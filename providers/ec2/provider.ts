@@ -7,6 +7,7 @@ import { describeAccount } from './account.ts'
 import { billableLeftovers, describePrice, forecastCost, readBill } from './cost.ts'
 import { warnOfExpiry } from './expiry.ts'
 import { Forecast } from './forecast.ts'
+import { recoverLabId } from './host-key.ts'
 import { architectureOf, findPinnedImage, labArchitecture, predictInstanceProbe } from './image.ts'
 import { inventoryDifferences, lastSeenInstance } from './instance.ts'
 import { type Ec2Lab, filterOwned, findNameConflict, listByLabName } from './lab.ts'
@@ -37,20 +38,23 @@ export function ec2Provider(context: ProviderContext, options: Ec2Options): Prov
     findBlockers: () => forecast.findBlockers(),
     describeNewCosts: () => forecast.describeNewCosts(),
     place: () => describeAccount(lab),
-    hasResources: async () => journal.id !== undefined && filterOwned(lab, await listByLabName(lab)).length > 0,
+    async hasResources() {
+      await recoverLabId(lab)
+      return journal.id !== undefined && filterOwned(lab, await listByLabName(lab)).length > 0
+    },
     async recover() {
       const id = (await listByLabName(lab)).find(one => one.lab !== undefined)?.lab
       if (id !== undefined) journal.initialize(id)
     },
     unappliedDifferences: () => inventoryDifferences(lab, spec.selected, host => createAgainCommand(inventory, host)),
-    findNameConflict: () => findNameConflict(lab),
+    findNameConflict: () => recoverLabId(lab).then(() => findNameConflict(lab)),
     async architecture(host) {
       const existing = lastSeenInstance(lab, host)
       return existing ? architectureOf(existing.type) : labArchitecture(lab)
     },
     instanceType: host => forecast.hosts.find(({ name }) => name === host)?.type,
     async find(also = []) {
-      const [seen] = await Promise.all([account.instances.get(), account.groups.get()])
+      const [seen] = await Promise.all([account.instances.get(), account.groups.get(), recoverLabId(lab)])
       const names = [...spec.hosts.map(({ name }) => name), ...also]
       const up = commandFor(inventory, 'up')
       return findHosts(lab, names, seen, () => findLockout(lab, spec.settings.operators !== undefined, up))

@@ -7,6 +7,7 @@ import { findParent, identify, isAlive, type ProcessIdentity, parseStatFields } 
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { withSbin } from '../../engine/process/run.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
+import { readJsonIfIntact } from '../../engine/state/atomic.ts'
 import type { HostLayout } from '../../engine/state/layout.ts'
 import { labNames } from './names.ts'
 import { type NetworkContext, rootNetworkContext } from './namespaces.ts'
@@ -79,15 +80,9 @@ exec ip netns exec ${namespace} unshare --mount --ipc sh -euc ${renderSandbox(co
   child.unref()
 }
 
-/** Identity of the host's process, running or not; undefined if none was ever started. */
-export async function recordedProcess(layout: HostLayout): Promise<ProcessIdentity | undefined> {
-  try {
-    return JSON.parse(await readFile(layout.process, 'utf8')) as ProcessIdentity
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
-  }
-}
+/** Identity of the host's process, running or not; undefined if none was started, or a power loss has damaged it. */
+export const recordedProcess = async (layout: HostLayout): Promise<ProcessIdentity | undefined> =>
+  readJsonIfIntact(layout.process)
 
 export async function isHostRunning(layout: HostLayout): Promise<boolean> {
   const recorded = await recordedProcess(layout)

@@ -5,7 +5,7 @@ import type { SettingsOf } from '../../engine/inventory/provider-fields.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import type { ProviderContext } from '../../engine/provider/provider.ts'
 import type { Failure } from '../../engine/report/events.ts'
-import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+import { readJsonIfIntact, writeFileAtomically } from '../../engine/state/atomic.ts'
 import { foldersIn, type HostLayout, labLayout } from '../../engine/state/layout.ts'
 import type { HypervisorName } from './host-process.ts'
 import { findQemuObstacle, type Obstacle } from './qemu.ts'
@@ -66,9 +66,10 @@ const recordFile = ({ folder }: HostLayout): string => join(folder, 'hypervisor.
 export const recordHypervisor = (host: HostLayout, name: HypervisorName): void =>
   writeFileAtomically(recordFile(host), JSON.stringify({ name }))
 
-/** Undefined for a host that never started. Up to 0.6.0, hosts had no record. */
+/** Undefined for a host that never started, or whose record is damaged. Up to 0.6.0, hosts had no record. */
 export const recordedHypervisor = (host: HostLayout): HypervisorName | undefined =>
-  readJson<{ name: HypervisorName }>(recordFile(host))?.name ?? (existsSync(host.console) ? 'uml' : undefined)
+  readJsonIfIntact<{ name: HypervisorName }>(recordFile(host))?.name ??
+  (!existsSync(recordFile(host)) && existsSync(host.console) ? 'uml' : undefined)
 
 const describeRemedy = (obstacle?: Obstacle): string[] => (obstacle?.remedy ? [`For QEMU, ${obstacle.remedy}.`] : [])
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { findParent, identify, isAlive, isRoot, type ProcessIdentity } from '../../engine/process/identity.ts'
 import type { Namespace } from '../../engine/provider/provider.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+import { readJsonIfIntact, writeFileAtomically } from '../../engine/state/atomic.ts'
 import { foldersIn, type LabLayout } from '../../engine/state/layout.ts'
 import { runLocalScript } from './command.ts'
 
@@ -21,7 +21,7 @@ export interface UserNamespace extends Namespace {
 const keeperFile = (lab: LabLayout): string => join(lab.uplink, 'keeper.json')
 
 async function findAlive(file: string): Promise<number | undefined> {
-  const recorded = readJson<ProcessIdentity>(file)
+  const recorded = readJsonIfIntact<ProcessIdentity>(file)
   return recorded && (await isAlive(recorded)) ? recorded.pid : undefined
 }
 

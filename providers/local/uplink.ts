@@ -9,7 +9,7 @@ import { AndamioError } from '../../engine/errors.ts'
 import { loopback } from '../../engine/play/run/ports.ts'
 import { type Daemon, daemonState, isDaemonRunning, startDaemon, stopDaemon } from '../../engine/process/daemon.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+import { readJsonIfIntact, writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { LabLayout } from '../../engine/state/layout.ts'
 import { addressIn } from '../../engine/state/subnet.ts'
 import { runLocalScript } from './command.ts'
@@ -25,7 +25,7 @@ type Published = Readonly<Record<string, number>>
 
 const daemonId = (lab: LabLayout) => ({ name: 'slirp4netns', folder: lab.uplink })
 const portsFile = (lab: LabLayout): string => join(lab.uplink, 'ports.json')
-const readPorts = (lab: LabLayout): Published => readJson<Published>(portsFile(lab)) ?? {}
+const readPorts = (lab: LabLayout): Published => readJsonIfIntact<Published>(portsFile(lab)) ?? {}
 
 function daemonOf(lab: LabLayout, { pid, id }: UserNamespace): Daemon {
   const options = [

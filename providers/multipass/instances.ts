@@ -17,20 +17,29 @@ export interface Instance {
   readonly state: string
   /** The instance's own address first, then those of networks inside it, such as pod bridges. */
   readonly addresses: readonly string[]
+  /** Since Multipass 1.17, with a driver that has zones. */
+  readonly zone?: string
 }
 
 const listSchema = z.object({
-  list: z.array(z.object({ name: z.string(), state: z.string(), ipv4: z.array(z.string()).default([]) })),
+  list: z.array(
+    z.object({
+      name: z.string(),
+      state: z.string(),
+      ipv4: z.array(z.string()).default([]),
+      zone: z.object({ name: z.string() }).nullish(),
+    }),
+  ),
 })
 
 /** Parses `multipass list --format json`, by name. Throws `tool-answer-odd`. */
 export function readInstances(text: string): ReadonlyMap<string, Instance> {
   const { list } = parseToolOutput(multipass, ['list'], text, listSchema)
   return new Map(
-    list.map(({ name, state, ipv4 }) => [
+    list.map(({ name, state, ipv4, zone }) => [
       name,
       // Some versions print N/A if there is no address.
-      { name, state: state.toLowerCase(), addresses: ipv4.filter(isIPv4) },
+      { name, state: state.toLowerCase(), addresses: ipv4.filter(isIPv4), ...(zone && { zone: zone.name }) },
     ]),
   )
 }
@@ -78,7 +87,7 @@ const transitional = ['starting', 'restarting', 'suspending']
 const startable = ['stopped', 'suspended', 'delayed shutdown']
 
 /** `network` selects the address. Without it the first is taken, which Multipass assigned. */
-export function statusOf({ state, addresses }: Instance, network?: string): Status {
+export function statusOf({ state, addresses, zone }: Instance, network?: string): Status {
   if (state === 'running') {
     const address = addresses.find(one => network === undefined || overlaps(network, one))
     if (address !== undefined) return { is: 'running', address }
@@ -88,6 +97,8 @@ export function statusOf({ state, addresses }: Instance, network?: string): Stat
   if (transitional.includes(state)) return { is: 'transitioning', why: `it is ${state}` }
   if (startable.includes(state)) return { is: 'startable', state }
   if (state === 'deleted') return { is: 'deleted' }
+  if (state === 'unavailable')
+    return { is: 'unclear', why: `its zone is disabled; run: multipass enable-zones ${zone}` }
   return { is: 'unclear', why: `Multipass reports its state as ${state}` }
 }
 
@@ -119,7 +130,9 @@ const fileOf = ({ folder }: HostLayout): string => join(folder, 'instance.json')
 
 /** Name of the host's instance; undefined if none was ever launched. */
 export const recordedName = (layout: HostLayout): string | undefined =>
-  readJson<{ readonly name: string }>(fileOf(layout))?.name
+  readJson<{ readonly name: string }>(fileOf(layout), {
+    next: `Look up the host's instance with multipass list, and write {"name": "ITS_NAME"} to ${fileOf(layout)}.`,
+  })?.name
 
 export const recordName = (layout: HostLayout, name: string): void =>
   writeFileAtomically(fileOf(layout), `${JSON.stringify({ name })}\n`)

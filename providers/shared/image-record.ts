@@ -4,7 +4,7 @@ import type { Provider } from '../../engine/provider/provider.ts'
 import type { Json } from '../../engine/report/events.ts'
 import type { Answer } from '../../engine/resource/resource.ts'
 import { sha256 } from '../../engine/resources/content.ts'
-import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+import { readJsonIfIntact, writeFileAtomically } from '../../engine/state/atomic.ts'
 
 /** Probe results for one image, by `kind id`; null if hosts with this image gave different results. */
 type Recorded = Record<string, Answer<Json> | null>
@@ -66,7 +66,7 @@ export class ImageRecord {
   }
 
   #read(image: string): Recorded {
-    return readJson<Recorded>(this.#file(image)) ?? {}
+    return readJsonIfIntact<Recorded>(this.#file(image)) ?? {}
   }
 
   #file(image: string): string {

@@ -1,10 +1,11 @@
-import { createHash } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { rm, rmdir } from 'node:fs/promises'
 import type { SshEndpoint } from '../../engine/connection/connection.ts'
+import { fingerprint } from '../../engine/connection/host-key.ts'
 import { makeKeyPair } from '../../engine/connection/ssh-keys.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
-import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { quote } from '../../engine/shell/quote.ts'
+import { fileDamaged, readStored, writeFileAtomically } from '../../engine/state/atomic.ts'
 import { type HostLayout, labLayout } from '../../engine/state/layout.ts'
 import { forgetAddress } from '../../engine/state/subnet.ts'
 
@@ -46,7 +47,7 @@ export function hostKey(host: string, layout: HostLayout): Resource<HostKeyState
     probe: onOperator(async () => {
       const key = readState(layout.hostKey)
       if (key.is !== 'present') return key
-      const lines = existsSync(layout.knownHosts) ? readFileSync(layout.knownHosts, 'utf8').split('\n') : []
+      const lines = readStored(layout.knownHosts)?.split('\n') ?? []
       return present({ ...key.state, known: lines.includes(formatKnownHost(readPublicKey(layout.hostKey))) })
     }),
     diff: (current, will) =>
@@ -79,8 +80,24 @@ export function noHostKey(host: string, stateFolder: string): Resource<KeyState,
   }
 }
 
-export const readPublicKey = (path: string): string => readFileSync(`${path}.pub`, 'utf8').trim()
-export const readPrivateKey = (path: string): string => readFileSync(path, 'utf8')
+/** Throws `file-damaged`: a host would get a key that nobody has. */
+export function readPublicKey(path: string): string {
+  const line = readFileSync(`${path}.pub`, 'utf8').trim()
+  if (/^\S+ [\w+/]{68}/.test(line)) return line
+  throw fileDamaged(`${path}.pub`, `Write it again: ssh-keygen -y -f ${quote(path)} >${quote(`${path}.pub`)}`)
+}
+
+export function readPrivateKey(path: string): string {
+  const text = readFileSync(path, 'utf8')
+  if (text.includes('-----END ')) return text
+  throw fileDamaged(path, `Delete ${path}.pub, and run the command again, which makes a new key.`)
+}
+
+/** `SHA256:...` of the key pair at this path; undefined if there is none. A removal must not depend on its content. */
+export function fingerprintOf(path: string): string | undefined {
+  const line = readStored(`${path}.pub`)
+  return line === undefined ? undefined : fingerprint(Buffer.from(line.split(' ')[1] ?? '', 'base64'))
+}
 
 /** `publish` writes what must exist before the pair counts as complete. */
 function keyPair(
@@ -108,14 +125,8 @@ function keyPair(
 }
 
 function readState(path: string): Answer<KeyState> {
-  try {
-    const [, key = ''] = readPublicKey(path).split(' ')
-    const digest = createHash('sha256').update(Buffer.from(key, 'base64')).digest('base64')
-    return present({ fingerprint: `SHA256:${digest.replace(/=+$/, '')}` })
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return absent
-    throw error
-  }
+  const found = fingerprintOf(path)
+  return found === undefined ? absent : present({ fingerprint: found })
 }
 
 const diffRemoval: Resource<KeyState, undefined>['diff'] = current =>

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Found } from '../../engine/provider/provider.ts'
-import { readJson, writeFileAtomically } from '../../engine/state/atomic.ts'
+import { readJsonIfIntact, writeFileAtomically } from '../../engine/state/atomic.ts'
 import type { HostLayout } from '../../engine/state/layout.ts'
 import { labEndpoint } from '../shared/keys.ts'
 import { type Machine, statusOf, type VagrantClient } from './client.ts'
@@ -104,7 +104,7 @@ interface MachineRecord {
 
 const fileOf = ({ folder }: HostLayout): string => join(folder, 'machine.json')
 
-export const readRecord = (layout: HostLayout): MachineRecord | undefined => readJson(fileOf(layout))
+export const readRecord = (layout: HostLayout): MachineRecord | undefined => readJsonIfIntact(fileOf(layout))
 
 export const writeRecord = (layout: HostLayout, record: MachineRecord): void =>
   writeFileAtomically(fileOf(layout), `${JSON.stringify(record)}\n`)

@@ -72,15 +72,20 @@ export const noMachineFile = (folder: string, host: string): AnyResource => ({
   ...reportAs(host),
 })
 
+function readMachineFile<T>(folder: string, host: string): T | undefined {
+  const file = machineFileOf(folder, host)
+  return readJson(file, { next: `Delete ${file}, and run up, which writes it again.` })
+}
+
 /** Size in a host's file, as an earlier run wrote it; undefined if there is none. */
 export const readConfiguredSize = (
   folder: string,
   host: string,
-): { readonly memory: number; readonly cpus: number } | undefined => readJson(machineFileOf(folder, host))
+): { readonly memory: number; readonly cpus: number } | undefined => readMachineFile(folder, host)
 
 /** The box in a host's file; undefined if there is none. */
 export function readConfiguredBox(folder: string, host: string): Box | undefined {
-  const machine = readJson<Pick<Box, 'download'> & { readonly box: string }>(machineFileOf(folder, host))
+  const machine = readMachineFile<Pick<Box, 'download'> & { readonly box: string }>(folder, host)
   return machine && { name: machine.box, ...(machine.download && { download: machine.download }) }
 }
 

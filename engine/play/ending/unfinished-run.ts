@@ -1,7 +1,7 @@
 // A marker file in the state folder: written at the first change of a build, and removed when the build succeeds.
-import { existsSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { writeFileAtomically } from '../../state/atomic.ts'
+import { readStored, writeFileAtomically } from '../../state/atomic.ts'
 
 /** A run that builds the lab. */
 export interface Build {
@@ -16,9 +16,11 @@ export interface Build {
 const fileIn = (stateFolder: string): string => join(stateFolder, 'unfinished-run')
 
 export function readUnfinishedRun(stateFolder: string): Omit<Build, 'isWhole'> | undefined {
-  if (!existsSync(fileIn(stateFolder))) return undefined
-  const [advice = '', ...command] = readFileSync(fileIn(stateFolder), 'utf8').trim().split('\n')
-  return { advice, command: command.join('\n') }
+  const text = readStored(fileIn(stateFolder))
+  if (text === undefined) return undefined
+  // A damaged record still shows that a run has not finished.
+  const [, advice = 'Run up again.', command = ''] = /^([^\0\n]+)\n(.*?)\n?$/s.exec(text) ?? []
+  return { advice, command }
 }
 
 /** Keeps the record of an earlier unfinished run, which may have covered more of the lab. */

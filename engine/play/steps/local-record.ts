@@ -10,9 +10,10 @@ import {
   realpathSync,
   type Stats,
 } from 'node:fs'
-import { lstat, readdir, readFile, realpath } from 'node:fs/promises'
+import { lstat, readdir, realpath } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import { writeFileAtomically } from '../../state/atomic.ts'
+import { peekText } from '../../state/text-file.ts'
 
 export interface LocalRecord {
   /** The hash of the inputs at the last success, or a word for a step that has not succeeded. Empty without a record. */
@@ -22,7 +23,7 @@ export interface LocalRecord {
 }
 
 export async function readRecord(file: string): Promise<LocalRecord> {
-  const [inputs = '', result] = (await readFile(file, 'utf8').catch(() => '')).trim().split('\n')
+  const [inputs = '', result] = peekText(file).trim().split('\n')
   return { inputs, result }
 }
 

@@ -4,7 +4,7 @@ import { get } from 'node:https'
 import type { ExitCode } from '../../../engine/errors.ts'
 import { writePrivateFile } from '../../../engine/pki/authority.ts'
 import type { Options } from '../../../engine/play/arguments/options.ts'
-import { readJson } from '../../../engine/state/atomic.ts'
+import { readJsonIfIntact } from '../../../engine/state/atomic.ts'
 import { labsFolder, stateFolder } from '../../../engine/state/folders.ts'
 import { hashOf } from '../../../engine/state/hash.ts'
 import { foldersIn } from '../../../engine/state/layout.ts'
@@ -43,7 +43,7 @@ export async function tryShortcut({ inventory, rest: args, ...options }: Request
 async function findConnection(inventory: string): Promise<Omit<Call, 'args' | 'asked'> | undefined> {
   for (const key of foldersIn(labsFolder())) {
     const settings = new KubectlSettings(key.replace(/\..*/, ''), stateFolder(key))
-    const last = existsSync(settings.connectionFile) && readJson<Connection>(settings.connectionFile)
+    const last = existsSync(settings.connectionFile) && readJsonIfIntact<Connection>(settings.connectionFile)
     if (!last || last.fingerprint !== (await fingerprintOf(inventory, settings))) continue
     const { program, api } = last
     if (existsSync(program) && (await isReady(api))) return { program, settings, api }

@@ -1,10 +1,10 @@
-import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseCertificate } from '../../../engine/pki/renewal.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import type { Json } from '../../../engine/report/events.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { raw, sh } from '../../../engine/shell/sh.ts'
+import { readStored } from '../../../engine/state/atomic.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { type Alarm, alarmFailures, readAlarm } from '../../../kube/control-plane/alarms.ts'
 import { certificatesScript, type Expiry, nextExpiry } from '../../../kube/control-plane/certificates.ts'
@@ -174,7 +174,7 @@ export async function readExpiries(run: Run): Promise<readonly Expiry[]> {
   const names = ['ca', ...(run.lab.groups.get('registry')?.length ? ['registry'] : []), ...systems]
   const expiries = names.map(async name => {
     const file = `pki/${name}.crt`
-    const certificate = parseCertificate(await readFile(join(run.stateFolder, file), 'utf8').catch(() => ''))
+    const certificate = parseCertificate(readStored(join(run.stateFolder, file)) ?? '')
     return certificate ? [{ file, at: new Date(certificate.validTo) }] : []
   })
   return (await Promise.all(expiries)).flat()

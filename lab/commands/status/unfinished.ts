@@ -1,6 +1,6 @@
 // Finds unfinished operations: a run, a restore, the deletion of a claim, a change of address.
 
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { AndamioError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { readUnfinishedRun } from '../../../engine/play/ending/unfinished-run.ts'
@@ -9,7 +9,7 @@ import { counted } from '../../../engine/report/text.ts'
 import { type AnyObject, type Pod, refOf, showRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { explainTerminatingClaim } from '../../../kube/manifest/terminating-claim.ts'
-import { restoreMarker } from '../../state/restore-marker.ts'
+import { readRestoreCommand, restoreMarker } from '../../state/restore-marker.ts'
 import { findAddressChange } from '../../steps/storage/storage-address.ts'
 import type { Cause } from './causes.ts'
 
@@ -17,7 +17,7 @@ import type { Cause } from './causes.ts'
 export function findUnfinishedRestore(run: Run): readonly Cause[] {
   const marker = restoreMarker(run)
   if (run.heldBy || !existsSync(marker)) return []
-  return [{ part: 'the restore', message: 'A restore has not finished', next: readFileSync(marker, 'utf8').trim() }]
+  return [{ part: 'the restore', message: 'A restore has not finished', next: readRestoreCommand(run) }]
 }
 
 const lastRun = 'the last run'

@@ -1,5 +1,5 @@
 // Keeps the files valid through which terminals reach a lab after `andamio env`. kube/terminal.ts describes them.
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { chmod, rm, symlink } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { findProxy } from '../../../engine/connection/proxy.ts'
@@ -9,6 +9,7 @@ import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import { loopback } from '../../../engine/play/run/ports.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { type Answer, absent, present } from '../../../engine/resource/resource.ts'
+import { readStored } from '../../../engine/state/atomic.ts'
 import { labsFolder } from '../../../engine/state/folders.ts'
 import { hashOf } from '../../../engine/state/hash.ts'
 import { foldersIn } from '../../../engine/state/layout.ts'
@@ -44,7 +45,7 @@ export async function createTerminal(run: Run, terminal: TerminalLayout): Promis
   // Without a lab, `kubectl config` and tools such as kind write to this file. They must fail, and what root writes stays.
   if (!existsSync(terminal.fallback)) await writePrivateFile(terminal.fallback, JSON.stringify(fallback))
   await chmod(terminal.fallback, 0o400)
-  const [program = ''] = existsSync(terminal.program) ? readFileSync(terminal.program, 'utf8').split('\n') : []
+  const [program = ''] = readStored(terminal.program)?.split('\n') ?? []
   if (!existsSync(program)) await writeProgram(terminal, await findInstalledKubectl())
 }
 
