@@ -108,7 +108,7 @@ function changesWith(path) {
 const inPlace = {
   name: 'in-place',
   setup(build) {
-    build.onResolve({ filter: /^(esbuild|jschardet)(\/|$)/ }, ({ path }) => ({
+    build.onResolve({ filter: /^esbuild(\/|$)/ }, ({ path }) => ({
       path: createRequire(here).resolve(path),
       external: true,
     }))
