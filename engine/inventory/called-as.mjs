@@ -16,7 +16,8 @@ export const launcher = Symbol.for('andamio.launcher')
 export const programsFolder = join(root, 'playbooks/terminal/bin')
 
 /** Whether this terminal runs `andamio` and the bundled clients without npx. */
-export const isOnPath = () => (process.env.PATH ?? '').split(delimiter).includes(programsFolder)
+export const isOnPath = () =>
+  Reflect.get(globalThis, launcher) === 'andamio' || (process.env.PATH ?? '').split(delimiter).includes(programsFolder)
 
 /**
  * Returns the command that starts a playbook or a script, without arguments, so that the user can copy it: `npx andamio
@@ -30,8 +31,7 @@ export function calledAs(name, argv = process.argv) {
   const own = basename(file, extname(file)) === name && !isOurs(file)
   if (own || ours === undefined) return `${runner} ${word(fromHere(file))}`
   if (isOnPath()) return `andamio ${name}`
-  if (launcher in globalThis) return `${Reflect.get(globalThis, launcher)} ${name}`
-  if (installed) return `npx andamio ${name}`
+  if (installed || launcher in globalThis) return `npx andamio ${name}`
   // From another folder, npx would ask the registry for zx.
   const path = fromHere(ours)
   return `${path.startsWith('..') ? 'node' : 'npx zx'} ${word(path)}`

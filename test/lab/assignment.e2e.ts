@@ -14,7 +14,8 @@ const user = useOrdinaryUser([...wholeMirror, crictlProgram], 'assignment')
 const folder = join(user.home, 'Prácticas de SD', 'practica')
 
 /** Throws unless the command succeeds. */
-const type = (command: string): Promise<string> => user.sh(sh`cd ${folder}; bash -c ${command} 2>&1`)
+const type = (command: string): Promise<string> =>
+  user.sh(sh`cd ${folder}; PATH=~/.local/bin:$PATH bash -c ${command} 2>&1`)
 
 /** `failures` has the exit status of the commands that are meant to fail. */
 async function paste(section: number, failures: Record<string, number> = {}): Promise<string> {
@@ -32,16 +33,16 @@ const client = (args: string): Promise<string> => type(`node fileManager.mjs cli
 
 async function expectServed(): Promise<void> {
   expect(await client('download notes.txt')).toBe('My first file')
-  const restarts = await type("npx andamio kubectl get pods -o 'jsonpath={..restartCount}'")
+  const restarts = await type("andamio kubectl get pods -o 'jsonpath={..restartCount}'")
   expect(restarts).toMatch(/^0( 0)+$/)
 }
 
 step('init describes the project, and its plan has no finding', async () => {
   // In place of section 1, which the test `package` covers.
-  await user.sh(sh`cp -r test/support/assignment/practica ${folder}; mkdir -p ${folder}/node_modules/.bin
-ln -sf "$PWD/playbooks/lib/cli.mjs" ${folder}/node_modules/.bin/andamio`)
+  await user.sh(sh`cp -r test/support/assignment/practica ${folder}; mkdir -p ~/.local/bin
+ln -sf "$PWD/playbooks/lib/cli.mjs" ~/.local/bin/andamio`)
   await paste(2)
-  expect(await type('npx andamio up --check --strict; [ $? = 2 ]')).not.toMatch(/WARNINGS|WILL NOT WORK/)
+  expect(await type('andamio up --check --strict; [ $? = 2 ]')).not.toMatch(/WARNINGS|WILL NOT WORK/)
 })
 
 step('up builds the lab', () => paste(3), firstUp)
@@ -49,32 +50,30 @@ step('up builds the lab', () => paste(3), firstUp)
 step('the client is served, also after the servers were deleted', () => paste(4))
 
 step('no command disturbs the programs', async () => {
-  expect(await type('npx andamio up')).toContain('Nothing to do')
-  for (const command of ['status', 'verify', 'doctor']) await type(`npx andamio ${command}`)
+  expect(await type('andamio up')).toContain('Nothing to do')
+  for (const command of ['status', 'verify', 'doctor']) await type(`andamio ${command}`)
   await expectServed()
 })
 
 step('status notices a broker that has lost its servers, and up makes them register again', async () => {
-  await type(
-    'npx andamio kubectl delete pods -l app=broker && npx andamio kubectl rollout status deploy/broker-deployment',
-  )
-  const status = async () => (await type('npx andamio status 2>&1; echo exit $?')).replace(/\s+/g, ' ')
+  await type('andamio kubectl delete pods -l app=broker && andamio kubectl rollout status deploy/broker-deployment')
+  const status = async () => (await type('andamio status 2>&1; echo exit $?')).replace(/\s+/g, ' ')
   await expect.poll(status, { timeout: 60_000 }).toMatch(/has restarted since its servers registered.*exit 69/)
-  await type('npx andamio up')
+  await type('andamio up')
   await expectServed()
 })
 
 step('after an edit of the broker, and after a restart, the servers are registered with the new one', async () => {
-  await type('sed -i s/256Mi/300Mi/ broker/deployment.yaml && npx andamio up --app practica')
+  await type('sed -i s/256Mi/300Mi/ broker/deployment.yaml && andamio up --app practica')
   await expectServed()
-  await type('npx andamio restart practica')
+  await type('andamio restart practica')
   await expectServed()
 })
 
 step('a saved edit reaches the programs under --watch', async () => {
   const log = join(user.home, 'watch.log')
   const read = () => readFileSync(log, 'utf8')
-  const pid = await type(sh`node_modules/.bin/andamio up --app practica --watch >${log} 2>&1 & echo $!`)
+  const pid = await type(sh`andamio up --app practica --watch >${log} 2>&1 & echo $!`)
   try {
     await expect.poll(read, { timeout: 120_000 }).toMatch(/Watching/)
     await type(`sed -i "1i if (process.argv[2] !== 'client') console.error('edited')" fileManager.mjs`)
@@ -88,12 +87,12 @@ step('a saved edit reaches the programs under --watch', async () => {
 
 step('kubectl applies the rendered files, and up takes its turn', async () => {
   await paste(6)
-  expect(await type('npx andamio up')).toContain('Nothing to do')
+  expect(await type('andamio up')).toContain('Nothing to do')
   await expectServed()
 })
 
 step('status explains a failed node, and up brings it back', async () => {
-  expect(await paste(7, { 'npx andamio status': 69 })).toMatch(/will move \d+ pods? from worker1/)
+  expect(await paste(7, { 'andamio status': 69 })).toMatch(/will move \d+ pods? from worker1/)
   expect(await client('download notes.txt')).toBe('My first file')
 })
 
@@ -102,7 +101,7 @@ step('the solution gets all points', () => paste(8))
 step('up and status fail for a port on which nothing listens', async () => {
   await type("sed -i 's/port: 32001,/port: 32001, targetPort: 32000,/' server/service.yaml")
   for (const command of ['up', 'status'])
-    expect((await type(`npx andamio ${command} 2>&1; [ $? = 70 ]`)).replace(/\s+/g, ' ')).toContain(
+    expect((await type(`andamio ${command} 2>&1; [ $? = 70 ]`)).replace(/\s+/g, ' ')).toContain(
       'targetPort 32000, on which nothing listens in 3 of its 3 pods; the program listens on 32001',
     )
 })

@@ -1,0 +1,70 @@
+// @ts-check
+// Which installation of andamio a typed command runs. Plain JavaScript, because `--help` needs it, too.
+import { existsSync, readFileSync, realpathSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { basename, delimiter, dirname, join, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+const root = resolve(fileURLToPath(new URL('../..', import.meta.url)))
+
+/**
+ * Returns the folder of the installation that `import 'andamio'` finds from `folder`: in a node_modules there or
+ * above, or the checkout around it, once that has its packages.
+ * @param {string} folder
+ * @returns {string | undefined}
+ */
+export function findProjectInstallation(folder) {
+  const packages = join(folder, 'node_modules')
+  const found = existsSync(packages) ? [join(packages, 'andamio'), folder].find(isInstallation) : undefined
+  if (found !== undefined) return realpathSync(found)
+  return dirname(folder) === folder ? undefined : findProjectInstallation(dirname(folder))
+}
+
+/** @param {string} folder */
+const isInstallation = folder => existsSync(commandIn(folder))
+
+/** @param {string} installation */
+const commandIn = installation => join(installation, 'playbooks/lib/cli.mjs')
+
+/** @param {string} installation */
+const versionOf = installation => JSON.parse(readFileSync(join(installation, 'package.json'), 'utf8')).version
+
+/**
+ * Returns the command of the project's own installation if that replaces this one, and what the user must know. Only
+ * the link of `npm install --global` gives way: npx and a file's path have chosen already.
+ * @param {string} link the file that Node was started with
+ * @returns {{ command?: string, notices: readonly string[] }}
+ */
+export function chooseInstallation(link) {
+  const isGlobal = basename(link) === 'andamio' && !link.includes('node_modules')
+  if (!isGlobal || realpathSync(link) !== commandIn(root)) return { notices: [] }
+  const own = findProjectInstallation(process.cwd()) ?? root
+  const notices = adviseOnPath(link)
+  if (own === root) return { notices }
+  if (versionOf(own) !== versionOf(root))
+    notices.push(`Running this project's andamio ${versionOf(own)} (${own}), not the global ${versionOf(root)}.`)
+  return { command: commandIn(own), notices }
+}
+
+/** @param {string} link */
+function adviseOnPath(link) {
+  const { PATH = '', SHELL = '', SUDO_USER } = process.env
+  // sudo has a PATH of its own.
+  if (SUDO_USER || PATH.split(delimiter).some(folder => existsSync(join(folder, 'andamio')))) return []
+  const folder = dirname(link)
+  const home = `${homedir()}/`
+  const escaped = (/** @type {string} */ text) => text.replace(/["$`\\]/g, '\\$&')
+  const written = folder.startsWith(home) ? `$HOME/${escaped(folder.slice(home.length))}` : escaped(folder)
+  const file = startupFiles[basename(SHELL)] ?? '~/.profile'
+  return [
+    `${folder} is not on your PATH. Add this line to ${file}, and open a new terminal:`,
+    `  export PATH="${written}:$PATH"`,
+  ]
+}
+
+/** @type {Record<string, string>} */
+const startupFiles = {
+  bash: process.platform === 'darwin' ? '~/.bash_profile' : '~/.bashrc',
+  zsh: '~/.zshrc',
+  fish: '~/.config/fish/config.fish',
+}

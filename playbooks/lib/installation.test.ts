@@ -1,0 +1,53 @@
+// The link that `npm install --global` makes. test/programs/package.e2e.ts has the real installation.
+import { mkdirSync, realpathSync, symlinkSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { expect, test } from 'vitest'
+import { runForText } from '../../engine/process/testing/children.ts'
+import { writeFolder } from '../../engine/testing/scratch.ts'
+import manifest from '../../package.json' with { type: 'json' }
+
+const cli = fileURLToPath(new URL('./cli.mjs', import.meta.url))
+const { version } = manifest
+
+/** Runs a script in a home with the link in `my $bin`, and with these files. */
+async function type(script: string, files: Record<string, string> = {}) {
+  const home = realpathSync(writeFolder(files))
+  mkdirSync(join(home, 'my $bin'))
+  symlinkSync(cli, join(home, 'my $bin/andamio'))
+  const env = { HOME: home, SHELL: '/bin/zsh', PATH: `${dirname(process.execPath)}:/usr/bin:/bin`, CLI: cli }
+  const { exit, stdout, stderr } = await runForText('sh', ['-ec', script], { cwd: home, env })
+  return { exit, stdout, stderr: stderr.replaceAll(home, 'HOME') }
+}
+
+const onPath = 'PATH="$HOME/my \\$bin:$PATH"'
+const project = (version: string) => ({
+  'app/node_modules/andamio/package.json': JSON.stringify({ version }),
+  'app/node_modules/andamio/playbooks/lib/cli.mjs': "console.log('own', process.argv[2])",
+  'app/src/main.js': '',
+})
+
+test('a folder that is missing from the PATH is named, with a line that adds it', async () => {
+  const { stdout, stderr } = await type('"my \\$bin/andamio" --version')
+  const [notice, line] = stderr.split('\n')
+  expect(stdout).toBe(`${version}\n`)
+  expect(notice).toBe('HOME/my $bin is not on your PATH. Add this line to ~/.zshrc, and open a new terminal:')
+  expect(await type(`${line}; andamio --version`)).toEqual({ exit: 0, stdout: `${version}\n`, stderr: '' })
+})
+
+test.each([
+  ['0.1.0', `Running this project's andamio 0.1.0 (HOME/app/node_modules/andamio), not the global ${version}.\n`],
+  [version, ''],
+])("a project's installation of %s wins, also in a subfolder", async (own, stderr) => {
+  const result = await type(`${onPath}; cd app/src; andamio status`, project(own))
+  expect(result).toEqual({ exit: 0, stdout: 'own status\n', stderr })
+})
+
+test('an installation that is started by its path runs itself', async () => {
+  expect((await type('cd app; node "$CLI" --version', project('0.1.0'))).stdout).toBe(`${version}\n`)
+})
+
+test('a removed working folder is explained', async () => {
+  const { exit, stderr } = await type(`${onPath}; mkdir gone; cd gone; rmdir ../gone; andamio status`)
+  expect([exit, stderr]).toEqual([64, expect.stringContaining('The current folder no longer exists')])
+})
