@@ -5,14 +5,14 @@
  *   eval "$(npx andamio env --inventory practice)" && node bench/image-load.ts
  */
 import assert from 'node:assert'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { hashOfFile } from '../engine/archive/hash-of-file.ts'
 import { sh } from '../engine/shell/sh.ts'
 import { runTool } from '../kube/images/tool.ts'
 import { figure, say } from '../test/support/log.ts'
 import { type PlaybookResult, startCommand } from '../test/support/run-playbook.ts'
+import { saveImage } from './image-archive.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { currentCommit, saveResults } from './results.ts'
 
@@ -27,20 +27,6 @@ const folder = await mkdtemp(join(tmpdir(), 'andamio-bench-'))
 const run = (script: string): Promise<string> => runTool('sh', ['-ec', script], { cwd: folder, timeoutSeconds: 900 })
 const runOn = (hosts: readonly string[], script: string, input = '/dev/null'): Promise<readonly string[]> =>
   Promise.all(hosts.map(host => run(sh`andamio ssh ${host} -- ${script} <${input}`)))
-
-/** Fills these layers with random bytes, and writes image.tar as `docker save` does. */
-async function saveImage(...changed: readonly (keyof typeof layerMegabytes)[]): Promise<void> {
-  for (const layer of changed)
-    await run(
-      sh`head -c ${layerMegabytes[layer] * 1e6} /dev/urandom >${layer}; tar -cf ${layer}.tar --remove-files ${layer}`,
-    )
-  const Layers = Object.keys(layerMegabytes).map(layer => `${layer}.tar`)
-  const hashes = await Promise.all(Layers.map(file => hashOfFile(join(folder, file), 'sha256', 'hex')))
-  const rootfs = { type: 'layers', diff_ids: hashes.map(hash => `sha256:${hash}`) }
-  await writeFile(join(folder, 'config.json'), JSON.stringify({ os: 'linux', architecture: 'amd64', rootfs }))
-  await writeFile(join(folder, 'manifest.json'), JSON.stringify([{ Config: 'config.json', RepoTags: [name], Layers }]))
-  await run(sh`tar -cf image.tar ${Layers} config.json manifest.json; sync -f .`)
-}
 
 async function importByHand(): Promise<number> {
   const began = performance.now()
@@ -65,15 +51,15 @@ const readReceivedBytes = async (): Promise<readonly number[]> =>
   (await runOn(workers, "cat /sys/class/net/$(ip route show default | cut -d' ' -f5)/statistics/rx_bytes")).map(Number)
 
 try {
-  await saveImage('base', 'top')
+  await saveImage(folder, name, layerMegabytes)
   const byHand = await importByHand()
   say(`by hand: ${byHand.toFixed(0)} s`)
   // Nothing that the import may have left can serve the load.
-  await saveImage('base', 'top')
+  await saveImage(folder, name, layerMegabytes)
   const { seconds, end } = await load()
   say(`image load: ${seconds.toFixed(0)} s`)
   figure('image load', seconds / byHand, { atMost: 1 }, 'times that')
-  await saveImage('top')
+  await saveImage(folder, name, layerMegabytes, ['top'])
   const before = await readReceivedBytes()
   const reload = await load()
   const receivedBytes = Math.max(...(await readReceivedBytes()).map((bytes, index) => bytes - (before[index] ?? 0)))

@@ -24,7 +24,7 @@ export function performancePage(all: readonly Results[]): string {
     'The first lab': [renderFirstLab(all)],
     'Everyday commands': [renderDay(all), renderKubectl(all), renderNodeMemory(all)],
     Edits: [renderEdits(all), renderIdleWatch(all)],
-    Images: [renderImageLoad(all)],
+    Images: [renderImageLoad(all), renderStreamMemory(all)],
     Manifests: [renderManifests(all)],
     'Large folders': [renderFolders(all)],
     'Many hosts': [renderScale(all)],
@@ -200,6 +200,17 @@ function renderImageLoad(all: readonly Results[]): string | undefined {
   const { title, samples } = run.main
   return `${title} takes ${formatTime(samples.andamio)}, and ${formatTime(samples.reload)} for a new last layer of 10 MB. A copy to each node with
 \`ctr images import\` takes ${formatTime(samples['by-hand'])} ${formatSource('node bench/image-load.ts', run)}.`
+}
+
+function renderStreamMemory(all: readonly Results[]): string | undefined {
+  const run = findRun(all, 'memory-image-load', /^memory-/)
+  if (!run) return undefined
+  const peaks = run.cells.map(({ title, samples: { small, large } }) => {
+    const [first, second] = [small, large].map(runs => formatMemory(runs?.[0]?.memoryBytes ?? Number.NaN))
+    return `${first} and ${second} for \`${title}\``
+  })
+  return `With 100 MB and with 2 GB of data, peak memory use is ${peaks.join(', and ')}
+${formatSource('node bench/stream-memory.ts', run)}.`
 }
 
 function renderManifests(all: readonly Results[]): string | undefined {
