@@ -25,31 +25,55 @@ export type Inbound = { readonly from: string; readonly port: number; readonly i
 
 export const table = 'inet andamio'
 
-/** Returns a script for `nft -f` that replaces our table in one transaction; undefined while an address is unknown. */
+/** What arrives from these bridges comes from the host's own containers and pods. */
+const containerBridges = ['docker0', 'br-*', 'podman*', 'cni*']
+
+/**
+ * Returns a script for `nft -f` that replaces our table in one transaction; undefined while an address is unknown. A
+ * port that a container publishes is forwarded to it by DNAT, so its rule names the port that the client has asked for.
+ */
 export function renderRules({ allow, deny }: Rules): string | undefined {
-  const [drops, accepts] = [deny.flatMap(rule => render(rule, 'drop')), allow.flatMap(rule => render(rule, 'accept'))]
-  if ([...allow, ...deny].some(({ from }) => from !== undefined && known(from) === undefined)) return undefined
-  const rules = new Set([
+  const renderAll = (rules: readonly FirewallRule[], verdict: Verdict, chain: Chain) =>
+    rules.flatMap(rule => render(rule, verdict, chain))
+  const input = new Set([
     'ct state established,related accept',
     'iifname "lo" accept',
-    ...drops,
+    ...renderAll(deny, 'drop', 'input'),
     'meta l4proto { icmp, ipv6-icmp } accept',
     'udp sport 67 udp dport 68 accept',
     'ip6 saddr fe80::/10 udp dport 546 accept',
-    ...accepts,
+    ...renderAll(allow, 'accept', 'input'),
+  ])
+  if ([...allow, ...deny].some(({ from }) => from !== undefined && known(from) === undefined)) return undefined
+  const published = new Set([
+    'ct state established,related accept',
+    ...containerBridges.map(name => `iifname "${name}" accept`),
+    ...renderAll(deny, 'drop', 'published'),
+    ...renderAll(allow, 'accept', 'published'),
+    'drop',
   ])
   return `table ${table}
 delete table ${table}
 table ${table} {
   chain input {
     type filter hook input priority filter; policy drop;
-    ${[...rules].join('\n    ')}
+    ${[...input].join('\n    ')}
+  }
+  chain published {
+    ${[...published].join('\n    ')}
+  }
+  chain forward {
+    type filter hook forward priority filter; policy accept;
+    ct status dnat jump published
   }
 }
 `
 }
 
-function render(rule: FirewallRule, verdict: 'accept' | 'drop'): readonly string[] {
+type Verdict = 'accept' | 'drop'
+type Chain = 'input' | 'published'
+
+function render(rule: FirewallRule, verdict: Verdict, chain: Chain): readonly string[] {
   // `{ port: settings.typo }` must not open every port.
   if (Object.keys(rule).length === 0 || Object.values(rule).includes(undefined))
     throw new TypeError('a firewall rule is empty, or one of its conditions is undefined')
@@ -57,7 +81,8 @@ function render(rule: FirewallRule, verdict: 'accept' | 'drop'): readonly string
   const conditions: string[] = []
   if (rule.interface !== undefined)
     conditions.push(`iifname "${checkName('interface', rule.interface, /^[\w.-]{1,15}$/)}"`)
-  if (rule.port !== undefined) conditions.push(`${protocol} dport ${[...new Set(parsePorts(rule.port))].join('-')}`)
+  const portField = chain === 'input' ? `${protocol} dport` : `meta l4proto ${protocol} ct original proto-dst`
+  if (rule.port !== undefined) conditions.push(`${portField} ${[...new Set(parsePorts(rule.port))].join('-')}`)
   else if (rule.protocol) conditions.push(`meta l4proto ${protocol}`)
   const text = [...conditions, verdict].join(' ')
   if (rule.from === undefined) return [text]

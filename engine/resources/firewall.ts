@@ -58,9 +58,9 @@ WantedBy=sysinit.target
 /**
  * Drops incoming traffic that no rule allows, now and at boot. Replies, loopback, ICMP and DHCP always pass. The rules of
  * all of a host's `roles:`, or of a playbook's play, are joined, and refused if they would lock out this SSH connection.
- * They are an nftables table of their own, so the host needs the package nftables; other tables stay, and forwarded
- * traffic, such as to the published ports of containers, is not filtered. On a node, allow the other nodes and the pod
- * network. A port must pass every firewall, so an active ufw or firewalld gets a warning.
+ * They are an nftables table of their own, so the host needs the package nftables; other tables stay. They also
+ * apply to the ports that containers and NodePorts publish; other forwarded traffic is not filtered. On a node, allow
+ * the other nodes and the pod network. A port must pass every firewall, so an active ufw or firewalld gets a warning.
  */
 export function firewall({ allow, deny = [] }: FirewallOptions): Resource<FirewallState> {
   const rules = { allow, deny }
