@@ -3,7 +3,7 @@ import { appendFileSync, fchmodSync, fstatSync, lstatSync, openSync, rmSync } fr
 import type { Duplex } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import { fileUnwritable } from '../errors.ts'
-import { redact } from '../shell/redact.ts'
+import { maskUrls, redact } from '../shell/redact.ts'
 import {
   bytesOf,
   type Connection,
@@ -107,7 +107,7 @@ class LoggedConnection implements Connection {
       return result
     } finally {
       const seconds = Math.round(performance.now() - began) / 1000
-      const text = redact(options.nonce === undefined ? script : script.replaceAll(options.nonce, 'NONCE'))
+      const text = maskUrls(redact(options.nonce === undefined ? script : script.replaceAll(options.nonce, 'NONCE')))
       this.#log({
         at,
         host: this.host,

@@ -6,7 +6,7 @@ import type { LabHosts } from '../inventory/lab.ts'
 import { measureStartup, peakMemory } from '../process/startup.ts'
 import type { Provider, ProviderContext } from '../provider/provider.ts'
 import type { Emit, Event, Failure, HostCount, Reporter, RunEnd } from '../report/events.ts'
-import { redactKeepingControls } from '../shell/redact.ts'
+import { maskUrls, redactKeepingControls } from '../shell/redact.ts'
 import { cacheFolder, stateFolder } from '../state/folders.ts'
 import { InProgress, type OnAnswers, type RunDependencies, type RunOptions } from './context.ts'
 import { type InterruptSources, type Interrupts, listenForInterrupts } from './ending/interrupts.ts'
@@ -404,13 +404,16 @@ const exempt = new Set(['type', 'at', 'playbook', 'lab', 'play', 'host', 'hosts'
 /** Returns the event with all known secrets masked in all of its texts, at any depth. */
 export function redactEvent(event: Event): Event {
   const copy: Record<string, unknown> = { ...event }
-  for (const field in copy) if (!exempt.has(field)) copy[field] = redacted(copy[field])
+  // What the user has asked to see, such as a program's output or a URL to open, keeps its URLs.
+  const isAskedFor = event.type === 'notice' && event.level === 'info'
+  const mask = isAskedFor ? redactKeepingControls : (text: string) => maskUrls(redactKeepingControls(text))
+  for (const field in copy) if (!exempt.has(field)) copy[field] = redacted(copy[field], mask)
   return copy as unknown as Event
 }
 
-function redacted(value: unknown): unknown {
-  if (typeof value === 'string') return redactKeepingControls(value)
-  if (Array.isArray(value)) return value.map(redacted)
+function redacted(value: unknown, mask: (text: string) => string): unknown {
+  if (typeof value === 'string') return mask(value)
+  if (Array.isArray(value)) return value.map(item => redacted(item, mask))
   if (value === null || typeof value !== 'object') return value
-  return Object.fromEntries(Object.entries(value).map(([key, part]) => [redactKeepingControls(key), redacted(part)]))
+  return Object.fromEntries(Object.entries(value).map(([key, part]) => [mask(key), redacted(part, mask)]))
 }

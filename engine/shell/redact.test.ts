@@ -1,6 +1,6 @@
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
-import { redact, redactKeepingControls, sanitizeForLog } from './redact.ts'
+import { maskUrls, redact, redactKeepingControls, sanitizeForLog } from './redact.ts'
 import { Secret } from './secret.ts'
 
 const canary = 'p4ss w/ö+rd\'"%'
@@ -104,4 +104,20 @@ describe('redactKeepingControls', () => {
     expect(redactKeepingControls('a\r\n\u001b[1mb hunter2-long', ['hunter2-long'])).toBe('a\r\n\u001b[1mb ***')
     expect(redactKeepingControls('a\u001b[1mb hunter\u001b[1m2-long', ['hunter2-long'])).toBe('ab ***')
   })
+})
+
+test.each([
+  ['get https://ghp_abc@github.com/a/b failed', 'get https://***@github.com/a/b failed'],
+  ['https://ghp_abc:x-oauth-basic@github.com', 'https://***@github.com'],
+  ['https://ghp_abc:@github.com', 'https://***@github.com'],
+  ['git+https://oauth2:p@ss@gitlab.com/a@v1', 'git+https://oauth2:***@gitlab.com/a@v1'],
+  ["'redis://:secret@db:6379' amqp://a:b@mq", "'redis://:***@db:6379' amqp://a:***@mq"],
+  ...[
+    'ssh://git@host/a',
+    'https://registry.example/@scope/a',
+    'http://USER:PASSWORD@HOST',
+    'https://a.example?to=b@c',
+  ].map(text => [text, text]),
+])('the login of %s is masked, if it has one', (text, masked) => {
+  expect(maskUrls(text)).toBe(masked)
 })

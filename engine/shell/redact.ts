@@ -49,6 +49,19 @@ export function redactKeepingControls(text: string, secrets?: Iterable<string>):
   return clean === shown ? redacted : clean
 }
 
+/**
+ * Masks the login of each URL in `text`: its password, or for HTTP a user without one, which is how tokens are given.
+ * Placeholders such as `USER:PASSWORD` and `${TOKEN}` stay.
+ */
+export const maskUrls = (text: string): string =>
+  text.replace(/(?<=\b(\w+):\/\/)[^\s/?#"<>`]+(?=@)/g, (login, scheme: string) => {
+    const [user = '', ...rest] = login.split(':')
+    const password = rest.join(':')
+    if (/^(PASSWORD|TOKEN|\$[{(]?[A-Z_]+[)}]?)$/.test(password || user)) return login
+    if (/^https?$/i.test(scheme) && /^(x-oauth-basic)?$/.test(password)) return '***'
+    return password === '' ? login : `${user}:***`
+  })
+
 const controlCharacters = /[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/
 
 function stripControls(text: string): string {
