@@ -32,7 +32,7 @@ function describeChange({ attribute, before, after, deletes }: Change, arrow: st
  */
 export function describeChanges(changes: readonly Change[], outcome: Outcome, arrow: string): readonly string[] {
   const known = changes.filter(({ after }) => outcome === 'changed' || !isLate(after))
-  const descriptions = known.map(change => describeChange(change, arrow))
+  const descriptions = known.map(change => describeChange(change, arrow) + (change.why ? ` (${change.why})` : ''))
   const late = changes
     .filter(change => !known.includes(change))
     .map(({ attribute, before }) => `${before === null ? '+' : ''}${attribute}`)

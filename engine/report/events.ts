@@ -16,6 +16,8 @@ export interface Change {
   readonly attribute: string
   readonly before: Json
   readonly after: Json | { readonly late: string }
+  /** The reason for a value that the role has not declared: `it holds a secret`. */
+  readonly why?: string
   /** Unified diff of text content, with `--diff`. Never contains a secret. */
   readonly text?: string
   /** Why there is no diff in spite of `--diff`: `a secret`, `too large (1.2 MB)`. */

@@ -61,6 +61,10 @@ interface Declaration {
    * resource only if all of this is equal.
    */
   readonly wish?: Json
+  /** Attributes whose current values stay, so that another declaration may set them. */
+  readonly leavesOpen?: readonly string[]
+  /** The inventory variable by which users change this resource of a shipped role: `containerd.config`. */
+  readonly variable?: string
   /** A path that belongs to it, if that is not its id. */
   readonly creates?: string
   /** It keeps the previous version of its path as `PATH~`. */

@@ -15,7 +15,7 @@ import {
   type WillChange,
 } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
-import { decodeText } from '../state/text-file.ts'
+import { decodeTextFile } from '../state/text-file.ts'
 import { aptUpdate, fetchLists } from './apt-get.ts'
 import { findConflictingOption, readSourceEntries, type SourceEntry, signersOf, sourcesScript } from './apt-sources.ts'
 import { compare, removal, sha256 } from './content.ts'
@@ -129,24 +129,27 @@ export function aptRepository(options: AptRepositoryOptions): Resource<Repositor
         findConflict(state, will)
       )
     },
-    warnings: (current, _, will) => [
-      ...warnOfForeignFile(name, stateOf(current), 'replaced, and removing the repository later deletes it'),
-      ...warnOfLikelyRefusal(certain => findConflict(stateOf(current), certain), will),
-      ...(stateOf(current)?.removedLate ?? [])
-        .filter(entry => isSame(entry) && conflictOf(name, entry))
-        .map(
-          entry =>
-            `${formatPlace(entry)} conflicts with the apt repository ${name}, so apt fails until it is removed. Declare its removal before the repository.`,
+    warnings(current, _, will) {
+      const fate = 'replaced, and removing the repository later deletes it'
+      return [
+        ...(this.site ? warnOfForeignFile(name, stateOf(current), fate) : []),
+        ...warnOfLikelyRefusal(certain => findConflict(stateOf(current), certain), will),
+        ...(stateOf(current)?.removedLate ?? [])
+          .filter(entry => isSame(entry) && conflictOf(name, entry))
+          .map(
+            entry =>
+              `${formatPlace(entry)} conflicts with the apt repository ${name}, so apt fails until it is removed. Declare its removal before the repository.`,
+          ),
+        ...files(stateOf(current) ?? undefined).flatMap(({ file, found }) =>
+          partWarnings(file)(present({ file: found })),
         ),
-      ...files(stateOf(current) ?? undefined).flatMap(({ file, found }) =>
-        partWarnings(file)(present({ file: found })),
-      ),
-      ...(stateOf(current)?.others ?? [])
-        .filter(entry => isSame(entry) && !conflictOf(name, entry) && isDuplicate(entry, components))
-        .map(
-          entry => `${formatPlace(entry)} has the apt repository ${name} too. apt warns until you remove that entry.`,
-        ),
-    ],
+        ...(stateOf(current)?.others ?? [])
+          .filter(entry => isSame(entry) && !conflictOf(name, entry) && isDuplicate(entry, components))
+          .map(
+            entry => `${formatPlace(entry)} has the apt repository ${name} too. apt warns until you remove that entry.`,
+          ),
+      ]
+    },
     texts: current => files(current.is === 'present' ? current.state : undefined).map(({ text }) => text),
     apply: async (on, current) => {
       const changed = files(current.is === 'present' ? current.state : undefined).filter(
@@ -230,7 +233,7 @@ function findExpiredKey(name: string, keyring: string | undefined): Failure | un
 
 /** Returns the key after checking its pinned fingerprint. */
 function keyOf({ name, key }: AptRepositoryOptions): Eventual<string> {
-  const content = 'content' in key ? key.content : decodeText(readFileSync(key.file))
+  const content = 'content' in key ? key.content : decodeTextFile(readFileSync(key.file))
   return combineEventuals(`key of ${name}`, [content, key.fingerprint], ([keyring = '', pinned = '']) =>
     checkedKey(name, keyring, pinned),
   )
@@ -309,7 +312,7 @@ export function aptRepositoryAbsent(name: string): Resource<RepositoryState> {
     warnings(current) {
       const entry = this.site && stateOf(current)?.others?.find(isNamesake)
       return [
-        ...warnOfForeignFile(name, stateOf(current), 'deleted with the repository'),
+        ...(this.site ? warnOfForeignFile(name, stateOf(current), 'deleted with the repository') : []),
         ...(entry ? [`${formatPlace(entry)} is not a file of aptRepository, so it stays. fileAbsent removes it.`] : []),
       ]
     },

@@ -6,14 +6,14 @@ import type { Absent, Present, Ref, Resource } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { compare, withoutHashes } from './content.ts'
 import { checkDownload, type Download, fetchAndRun, stageScript } from './fetch.ts'
-import { pathProbe } from './file.ts'
+import { containerKeys, pathProbe } from './file.ts'
 import { attributesOf, findFileBlocker, replacementWarnings, stateOf } from './file-part.ts'
 import { adaptToHost, type PreserveOption, setgidWarnings } from './host-defaults.ts'
 import { describeSource, modeForCopy } from './modes.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import { heading, type PathState, section } from './path-state.ts'
 import { mayWriteTo, whyUnpredictable } from './prerequisites.ts'
-import { installScript } from './replace-file.ts'
+import { installScript, writesInPlace } from './replace-file.ts'
 
 export interface DownloadOptions extends Download, PreserveOption {
   readonly path: string
@@ -46,7 +46,7 @@ function downloadOf(options: DownloadOptions): Resource<PathState> {
     kind: 'file',
     id: checkPath(path),
     ...(backup && { hasBackup: true }),
-    probe: { ...pathProbe(path, owner, ['program curl']), timeoutSeconds },
+    probe: { ...pathProbe(path, owner, ['program curl', ...containerKeys(options)]), timeoutSeconds },
     diff: current => {
       const changes = [
         ...typeChange(current),
@@ -64,7 +64,13 @@ function downloadOf(options: DownloadOptions): Resource<PathState> {
         await on.run(sh`chown -h -- ${owner} ${path}; chmod -- ${mode} ${path}`, {
           what: `set owner and mode of ${path}`,
         })
-      else await fetchAndRun(on, options, dirname(path), installScript(path, owner, mode, backup))
+      else
+        await fetchAndRun(
+          on,
+          options,
+          dirname(path),
+          installScript(path, owner, mode, { backup, inPlace: writesInPlace({}, current) }),
+        )
     },
   }
 }
@@ -102,8 +108,9 @@ function copyOf(options: CopyOptions): Resource<CopyState> {
     kind: 'file',
     id: path,
     after: [source, ...after],
+    ...(once && { leavesOpen: ['content', 'mode', 'owner'] }),
     ...(backup && { hasBackup: true }),
-    probe: copyProbe(from, path, owner),
+    probe: copyProbe(options, owner),
     diff: current => {
       if (current.is === 'absent') return compare(desired, {})
       const content = current.state.isCopy ? desired.content : 'different'
@@ -119,18 +126,19 @@ function copyOf(options: CopyOptions): Resource<CopyState> {
     refuse: (current, will) => findFileBlocker(path, current, will),
     warnings: (current, changes) =>
       changes.length === 0 ? [] : [...setgidWarnings(options, current), ...replacementWarnings(path, stateOf(current))],
-    apply: async on => {
+    apply: async (on, current) => {
       const script = sh`${raw(stageScript(dirname(path)))}
 file=$stage/copy; cp --preserve=mode -- ${from} "$file"
 if grep -qsxF -e ${from} -e "$(realpath -- ${from})" ${secretFiles}; then ${raw(markSecretScript(path))}; fi
-${raw(installScript(path, owner, mode, backup))}`
+${raw(installScript(path, owner, mode, { backup, inPlace: writesInPlace({}, current) }))}`
       await on.run(script, { what: `copy ${from} to ${path}`, timeoutSeconds })
     },
   }
 }
 
-function copyProbe(from: string, path: string, owner: string): HostProbe<CopyState> {
-  const destination = pathProbe(path, owner, [`file ${from}`])
+function copyProbe(options: CopyOptions, owner: string): HostProbe<CopyState> {
+  const { from, path } = options
+  const destination = pathProbe(path, owner, [`file ${from}`, ...containerKeys(options)])
   return {
     of: 'host',
     keys: destination.keys,

@@ -97,16 +97,15 @@ test('a new section gets a warning if its name looks misspelled', async () => {
 })
 
 test.each([
-  ['a comment below it', 'Login yes\n#Login yes\n', false, 'conf:1 also matches', 'Login no\n#Login yes'],
-  ['a section', 'Login yes\nMatch User a\nLogin yes\n', true, 'conf:1 is removed', 'Login no\nMatch User a'],
-])('warns if the first match is passed over for %s, and first replaces it', async (_, text, unique, warning, after) => {
+  ['a comment below it', 'Login yes\n#Login yes\n', false, 'Login no\n#Login yes'],
+  ['a line that an earlier run has set', 'Login yes\nLogin no\n', false, 'Login no\nLogin no'],
+  ['a section', 'Login yes\nMatch User a\nLogin yes\n', true, 'Login no\nMatch User a'],
+])('refuses to pass over the first match for %s, unless first says so', async (_, text, unique, after) => {
   await given(`printf '${text}' >conf`)
-  const edit = { line: 'Login no', match: /^#?Login /, unique }
-  const warningsOf = async (more: object, check = true) =>
-    (await runList(root(), [editFile({ path, edits: [{ ...edit, ...more }] })], check)).warnings
-  expect(await warningsOf({})).toEqual([expect.stringContaining(warning)])
-  expect(await warningsOf({ first: false })).toEqual([])
-  expect(await warningsOf({ first: true }, false)).toEqual([])
+  const edit = (more: object) => editFile({ path, edits: [{ line: 'Login no', match: /^#?Login /, unique, ...more }] })
+  expect(await refusalOf(root(), edit({}))).toBe('edit-refused')
+  await runList(root(), [edit({ first: false })], true)
+  await runList(root(), [edit({ first: true })])
   expect(await root().sh(`cat ${path}`)).toBe(after)
-  expect(await warningsOf({ first: true })).toEqual([])
+  await runList(root(), [edit({})])
 })

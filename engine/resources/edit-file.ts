@@ -11,10 +11,11 @@ import { adaptToHost, type FollowOption } from './host-defaults.ts'
 import { completeIniEdit, EditError, findMisspelledSections } from './ini-edits.ts'
 import { makePrivate } from './modes.ts'
 import { checkMode, checkName, checkPath, ownerPair } from './names.ts'
-import { heading, type PathState, section } from './path-state.ts'
+import { heading, otherMountsKey, type PathState, section } from './path-state.ts'
 import { findMissingPrerequisite, mayWriteTo, whyUnpredictable } from './prerequisites.ts'
-import { adoptSecret, replaceFile, type WriteOptions } from './replace-file.ts'
-import { applyEdit, changeOf, type Edit, findEarlierMatch, isInsertion, textOf } from './text-edits.ts'
+import { makesSecretFile } from './private-files.ts'
+import { adoptSecret, replaceFile, type WriteOptions, writesInPlace } from './replace-file.ts'
+import { applyEdit, changeOf, type Edit, isInsertion, refuseEarlierMatch, textOf } from './text-edits.ts'
 
 export interface EditFileOptions extends FollowOption, WriteOptions {
   readonly path: string
@@ -68,7 +69,8 @@ function editedFile(options: EditFileOptions): Resource<PathState> {
     ...(after && { after }),
     ...(options.backup && { hasBackup: true }),
     editing: options,
-    probe: contentProbe(path, owner, options.follow),
+    probe: contentProbe(path, owner, followKeys(path, options.follow)),
+    probeFor: () => contentProbe(path, owner, [...followKeys(path, options.follow), otherMountsKey]),
     wish: { edits: edits.map((edit, index) => changeOf(edit, index).attribute) },
     join: later => ('editing' in later ? joinEdits(options, (later as EditedFile).editing) : undefined),
     diff: current => {
@@ -94,24 +96,25 @@ function editedFile(options: EditFileOptions): Resource<PathState> {
         : findMissingPrerequisite(current.is === 'absent' && !create ? `Editing ${path}` : path, lacks, will)
     },
     warnings: (current, changes) => {
-      const { text, problem, warnings = [] } = planEdits(options, current)
-      if (changes.length === 0) return warnings
+      if (changes.length === 0) return []
+      const { text, problem } = planEdits(options, current)
       const hasKeys = !problem && edits.every(edit => 'key' in edit)
       return [
-        ...warnings,
         ...(hasKeys ? findMisspelledSections(path, readText(options, current), text) : []),
-        ...(inPlace ? [] : replacementWarnings(path, stateOf(current))),
+        ...(writesInPlace(options, current) ? [] : replacementWarnings(path, stateOf(current))),
       ]
     },
     texts: current => {
       const { text, changes } = planEdits(options, current)
+      const before = (current.is === 'present' && contents.get(current.state)) || ''
+      const isPrivate = [before, text].some(content => makesSecretFile(path, content))
       const hidden = edits.map(textOf).find(value => typeof known(value) !== 'string')
       return changes
         .slice(0, 1)
         .map(({ attribute }) =>
           partText(
             attribute,
-            { path, content: hidden ?? text, mode: modeFor(stateOf(current)?.mode) },
+            { path, content: hidden ?? text, mode: modeFor(stateOf(current)?.mode), isPrivate },
             stateOf(current),
             options.showDiff,
           ),
@@ -127,7 +130,11 @@ function editedFile(options: EditFileOptions): Resource<PathState> {
         mode: modeFor(found?.mode),
         owner: owner ?? found?.ids ?? 'root:root',
       }
-      await replaceFile(on, part, { ...options, expected: found?.sha256 ?? null })
+      await replaceFile(on, part, {
+        ...options,
+        inPlace: writesInPlace(options, current),
+        expected: found?.sha256 ?? null,
+      })
     },
     adopt: async (writer, current) => (hasSecret() ? adoptSecret(path, writer, current) : undefined),
   }
@@ -158,7 +165,6 @@ interface EditPlan {
   readonly text: string
   readonly changes: readonly Change[]
   readonly problem?: string
-  readonly warnings?: readonly string[]
 }
 
 const isLate = (edit: Edit): boolean => known(textOf(edit)) === undefined
@@ -167,18 +173,17 @@ function planEdits(options: EditFileOptions, current: Found): EditPlan {
   const { edits } = options
   try {
     let text = readText(options, current)
-    const warnings: string[] = []
     const changes = edits.flatMap((edit, index) => {
       const previous = text
-      warnings.push(...findEarlierMatch(options.path, text, edit))
+      refuseEarlierMatch(text, edit)
       if (!isLate(edit)) text = applyEdit(text, edit)
       return isLate(edit) || text !== previous ? changeOf(edit, index) : []
     })
-    if (changes.length === 0) return { text, changes, warnings }
+    if (changes.length === 0) return { text, changes }
     // Also finds two edits that undo each other.
     const unstable = edits.findIndex(edit => !isLate(edit) && applyEdit(text, edit) !== text)
     if (unstable >= 0) throw new EditError(`edit ${unstable + 1} would change the result again on every run`)
-    return { text, changes, warnings }
+    return { text, changes }
   } catch (error) {
     if (!(error instanceof EditError)) throw error
     return { text: '', changes: edits.map(changeOf), problem: error.message }
@@ -227,8 +232,8 @@ const notEditable = (path: string, cause: string): Failure => ({
   next: 'The file is unchanged. Correct the edits or the file, or declare its whole content with file().',
 })
 
-function contentProbe(path: string, owner: string | undefined, follow = false): HostProbe<PathState> {
-  const state = pathProbe(path, owner, followKeys(path, follow))
+function contentProbe(path: string, owner: string | undefined, keys: readonly string[]): HostProbe<PathState> {
+  const state = pathProbe(path, owner, keys)
   return {
     ...state,
     merge: 'file-content',

@@ -33,31 +33,22 @@ export interface FilePart {
   readonly owner: string
   /** The content is not a `Secret`, but contains one. */
   readonly hasSecret?: boolean
-  /** Its source is not world-readable, so no report shows its text or its hash. */
+  /** It is a secret file, or its source is not world-readable, so no report shows its text or its hash. */
   readonly isPrivate?: boolean
 }
 
 export const holdsSecret = (part: Pick<FilePart, 'content' | 'source' | 'hasSecret'>): boolean =>
   part.hasSecret || (!part.source && isSecret(part.content))
 
-export const partOf = (
-  path: string,
-  content: Content,
-  owner: string,
-  mode?: string,
-  secretMode = '0600',
-): FilePart => ({
+export const rootFile = (path: string, content: Content, mode?: string): FilePart => ({
   path,
   content,
-  owner,
+  owner: 'root:root',
   // On demand: late content may turn out to be a secret.
   get mode() {
-    return mode ?? (isSecret(content) ? secretMode : '0644')
+    return mode ?? (isSecret(content) ? '0600' : '0644')
   },
 })
-
-export const rootFile = (path: string, content: Content, mode?: string): FilePart =>
-  partOf(path, content, 'root:root', mode)
 
 /** Returns the current owner in the notation of the desired one: numeric where `desired` is numeric. */
 export function formatOwnerLike(desired: string, found: PathState): string {
@@ -222,7 +213,6 @@ export const findFileBlocker = (
 export function replacementWarnings(path: string, found: PathState | null): readonly string[] {
   return [
     found?.links && `${path} has ${found.links} hard links; the others keep the old version.`,
-    found?.mountedAt && `${path} is bind-mounted at ${found.mountedAt}, which keeps the old version.`,
     found?.flags && `${path} loses its chattr flags (${found.flags}).`,
   ].flatMap(loss => (loss ? `${loss} file and editFile avoid that with inPlace: true.` : []))
 }
@@ -240,8 +230,18 @@ export const partBlocker =
   (part: FilePart) =>
   (current: WithFile, will: WillChange): Failure | undefined => {
     const found = replacedBy(part, current)
-    return found ? findFileBlocker(part.path, present(found), will) : undefined
+    if (!found) return undefined
+    return findFileBlocker(part.path, present(found), will) ?? findBindMount(part.path, found)
   }
+
+const findBindMount = (path: string, { mountedAt }: PathState): Failure | undefined =>
+  mountedAt === undefined
+    ? undefined
+    : {
+        code: 'path-mounted',
+        message: `${path} is bind-mounted at ${mountedAt}, which would keep the old version`,
+        next: `Unmount ${mountedAt}, or mount the folder instead of the file.`,
+      }
 
 /** `warnings` for a resource that has a file as one of its parts. */
 export const partWarnings =

@@ -20,26 +20,34 @@ import {
   findFileBlocker,
   holdsSecret,
   obstaclesAt,
-  partOf,
   partText,
   putFile,
   replacementWarnings,
   stateOf,
   uploadOf,
 } from './file-part.ts'
-import { adaptToHost, type FollowOption, type PreserveOption, setgidWarnings } from './host-defaults.ts'
+import { adaptToHost, type FollowOption, isFromUser, type PreserveOption, setgidWarnings } from './host-defaults.ts'
 import { makePrivate } from './modes.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import { obstacles, readOnlyScript, untrustedLinkScript } from './obstacles.ts'
-import { batchScript, type PathState, pathScript, readMark, readPath } from './path-state.ts'
+import {
+  batchScript,
+  otherMountsKey,
+  otherMountsScript,
+  type PathState,
+  pathScript,
+  readMark,
+  readPath,
+} from './path-state.ts'
 import { accountsOf, findMissingPrerequisite, parseMissing, prerequisitesScript } from './prerequisites.ts'
-import { adoptSecret, replaceFile, type WriteOptions } from './replace-file.ts'
+import { explainPrivateMode, makesSecretFile } from './private-files.ts'
+import { adoptSecret, replaceFile, type WriteOptions, writesInPlace } from './replace-file.ts'
 
 export interface FileOptions extends PreserveOption, FollowOption, WriteOptions {
   readonly path: string
   /** The complete content: text, bytes or a `Secret`. `editFile` changes single lines. */
   readonly content: Content
-  /** Default: unchanged; `0644` for a new file. A file with a `Secret` is private: `0600`. */
+  /** Default: unchanged; `0644` for a new file. A file with a `Secret` is private: `0600`. So is a secret file, such as `.env`. */
   readonly mode?: string
   /** `user`, `user:group` or numbers. Default: unchanged; `root` for a new file. */
   readonly owner?: string | number
@@ -84,6 +92,9 @@ export function pathProbe(path: string, owner = 'root:root', others: readonly st
 export const followKeys = (path: string, follow = false): readonly string[] =>
   follow ? [`follow ${path}`, `trusted-path ${path}`] : []
 
+/** Keys that make `pathProbe` look for mounts in containers. The lab's own roles restart what reads their files. */
+export const containerKeys = (options: object): readonly string[] => (isFromUser(options) ? [otherMountsKey] : [])
+
 export const followedPaths = (keys: readonly string[]): readonly string[] =>
   keys.flatMap(key => (key.startsWith('follow ') ? key.slice('follow '.length) : []))
 
@@ -96,7 +107,7 @@ ${raw(untrustedLinkScript)}
 [ ! -g "$path" ] || printf '? setgid %s\t%s\n' "$path" "$(stat -Lc %G -- "$path")"
 done
 ${raw(followedPaths(keys).map(targetScript).join('\n'))}
-${raw(prerequisitesScript(keys.filter(key => !/^(\/|follow )/.test(key))))}`
+${raw(keys.includes(otherMountsKey) ? otherMountsScript : '')}${raw(prerequisitesScript(keys.filter(key => !/^(\/|follow |mounts )/.test(key))))}`
 }
 
 const targetScript = (link: string): string => sh`if [ -L ${link} ] && real=$(realpath -e -- ${link} 2>/dev/null); then
@@ -109,17 +120,30 @@ fi`
  * exist.
  */
 export function file(declared: FileOptions): Resource<PathState> {
-  const secretMode = makePrivate('0644', declared.owner)
+  const { path, content } = declared
+  const isSecretFile = () => isFromUser(declared) && makesSecretFile(path, content)
+  const secrecyOf = () => (isSecret(content) ? 'marked' : isSecretFile() ? 'found' : undefined)
+  const keepMode = ({ mode }: Pick<PathState, 'mode'>) => (secrecyOf() ? makePrivate(mode, declared.owner) : mode)
   const make = (options: FileOptions): Resource<PathState> => {
-    const { path, content, mode, owner = 'root' } = options
-    return fileOf(
-      partOf(checkPath(path), content, ownerPair(owner), mode === undefined ? mode : checkMode(mode), secretMode),
-      options,
-    )
+    const mode = options.mode === undefined ? undefined : checkMode(options.mode)
+    const part = {
+      path: checkPath(options.path),
+      content,
+      owner: ownerPair(options.owner ?? 'root'),
+      // On demand: late content may turn out to be a secret.
+      get mode() {
+        return mode ?? keepMode({ mode: '0644' })
+      },
+      get isPrivate() {
+        return isSecretFile()
+      },
+    }
+    return fileOf(part, options)
   }
-  return adaptToHost(declared, make, ({ mode }) =>
-    isSecret(declared.content) ? makePrivate(mode, declared.owner) : mode,
-  )
+  const resource = adaptToHost(declared, make, keepMode)
+  return isFromUser(declared) && declared.mode === undefined
+    ? explainPrivateMode(resource, declared.owner, secrecyOf)
+    : resource
 }
 
 const whySudoIgnores = ({ path }: FilePart): string | undefined =>
@@ -137,7 +161,7 @@ export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<
   return {
     kind: 'file',
     id: path,
-    probe: pathProbe(path, part.owner, followKeys(path, follow)),
+    probe: pathProbe(path, part.owner, [...followKeys(path, follow), ...containerKeys(options)]),
     diff(current) {
       if (once && current.is === 'present') return []
       const changes = fileChanges(part, stateOf(current))
@@ -153,22 +177,26 @@ export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<
       return [
         // Warn only about users' roles: built-in roles use the default group on purpose.
         ...(this.site ? setgidWarnings({ ...options, path }, current) : []),
-        ...(inPlace ? [] : replacementWarnings(path, stateOf(current))),
+        ...(writesInPlace(options, current) ? [] : replacementWarnings(path, stateOf(current))),
       ]
     },
     texts: current => [partText('content', part, stateOf(current), options.showDiff)],
     puts: current => {
       const isKnown = part.source !== undefined || known(part.content) !== undefined
       const isRefused = stateOf(current)?.type === 'directory' || hasObstacle(path, current) || findCronBlocker(part)
-      return isPlain && isKnown && !isRefused ? uploadOf(part) : undefined
+      return isPlain && isKnown && !isRefused && !writesInPlace(options, current) ? uploadOf(part) : undefined
     },
-    apply: on => (isPlain ? putFile(on, part) : replaceFile(on, part, options)),
+    apply: (on, current) => {
+      const inPlace = writesInPlace(options, current)
+      return isPlain && !inPlace ? putFile(on, part) : replaceFile(on, part, { ...options, inPlace })
+    },
     async adopt(writer, current) {
       // Only for users' roles: built-in roles keep their secrets in private files.
       if (this.site && holdsSecret(part)) await adoptSecret(path, writer, current)
     },
     ...(after && { after }),
     ...(backup && { hasBackup: true }),
+    ...(once && { leavesOpen: ['content', 'mode', 'owner'] }),
     ...(!isPlain && { wish: { validate: validate ?? null, once, backup, inPlace, follow: follow ?? false } }),
   }
 }

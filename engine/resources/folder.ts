@@ -1,6 +1,7 @@
 import { lstatSync, readdirSync, readlinkSync, statSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { findGitFolder } from '../archive/secret-files.ts'
 import { bytesOf, type UploadSource } from '../connection/connection.ts'
 import type { Resource } from '../resource/resource.ts'
 import { hashedBytesPerSecond, recordInputSize } from '../resource/stamp.ts'
@@ -14,6 +15,7 @@ import { readLocalFile } from './local-file.ts'
 import { makePrivate, modeForCopy } from './modes.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import type { PathState } from './path-state.ts'
+import { explainPrivateMode } from './private-files.ts'
 
 export interface FolderOptions extends PreserveOption, FollowOption {
   /** Path on the host. */
@@ -24,7 +26,10 @@ export interface FolderOptions extends PreserveOption, FollowOption {
   readonly owner?: string | number
   /** Mode of directories. Default: unchanged; `0755` for new ones. A private local subfolder stays private. */
   readonly mode?: string
-  /** Mode of files. Default: unchanged; `0644` for new ones. A private or executable local file stays so. */
+  /**
+   * Mode of files. Default: unchanged; `0644` for new ones. A private or executable local file stays so. A secret file
+   * is never readable to all.
+   */
   readonly fileMode?: string
   /**
    * Removes everything in `path` that the local folder does not have, like `rsync --delete`; a plan names each path.
@@ -50,6 +55,7 @@ const secondsToRead = (bytes: number): number => 300 + Math.floor(bytes / hashed
 /**
  * Copies a local folder with its content, as a list of resources: `...folder({ path, from })`. Other files in the
  * host's directory stay, unless `prune` is set. `follow` applies to `path` itself, not to links within it.
+ * [Secret files](../guides/roles.md#folders) are private, and `.git` is left out.
  */
 export function folder({ prune = false, keep = [], exclude = [], ...options }: FolderOptions): Resource<PathState>[] {
   const nameOf = (path: string) => path.slice(options.path.length + 1)
@@ -106,18 +112,23 @@ function copyFolder(options: FolderOptions, isExcluded: (remotePath: string) => 
   const { from, fileMode, mode, follow = false, ...shared } = options
   const copies: Copy[] = []
   let bytes = 0
+  // With the folder's own name, which may be `.aws` or `.ssh`.
+  const nameOf = (path: string): string => path.slice(shared.path.lastIndexOf('/'))
 
   function addFile(localPath: string, path: string, isInPrivateFolder: boolean): void {
-    const source = readLocalFile(localPath)
+    const source = readLocalFile(localPath, nameOf(path))
     bytes += source.size
     recordInputSize(path, source.size)
     const declared = { ...shared, path, ...(fileMode !== undefined && { mode: fileMode }) }
-    const isPrivate = source.isPrivate || isInPrivateFolder
+    const isPrivate = source.isPrivate || source.isSecret || isInPrivateFolder
     const make = (adapted: typeof declared): Copy => {
       const { mode = modeForCopy('0644', source), owner = 'root' } = adapted
-      return fileOf(new FolderFile(source, path, checkMode(mode), ownerPair(owner), isPrivate), adapted)
+      const isKept = !source.isSecret || (shared.preserve && adapted.mode !== undefined)
+      const safeMode = isKept ? checkMode(mode) : makePrivate(checkMode(mode), shared.owner)
+      return fileOf(new FolderFile(source, path, safeMode, ownerPair(owner), isPrivate), adapted)
     }
-    copies.push(adaptToHost(declared, make, found => modeForCopy(found.mode, source)))
+    const copy = adaptToHost(declared, make, found => modeForCopy(found.mode, source))
+    copies.push(source.isSecret ? explainPrivateMode(copy, shared.owner, () => 'found') : copy)
   }
 
   function addDirectory(source: string, path: string, isInPrivateFolder = false): void {
@@ -129,6 +140,7 @@ function copyFolder(options: FolderOptions, isExcluded: (remotePath: string) => 
       .sort((a, b) => (a.name < b.name ? -1 : 1))
       .map(entry => ({ entry, localPath: join(source, entry.name), remotePath: `${path}/${entry.name}` }))
       .filter(({ remotePath }) => !isExcluded(remotePath))
+      .filter(({ entry, remotePath }) => !(entry.name === '.git' && findGitFolder(`${nameOf(remotePath)}/`)))
     copies.push(copyDirectory({ ...shared, path, ...(mode !== undefined && { mode }) }, { isTop, isPrivate, follow }))
     for (const { entry, localPath, remotePath } of entries) {
       checkFileName(localPath, entry.name)

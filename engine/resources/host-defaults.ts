@@ -21,13 +21,14 @@ interface Options extends PreserveOption, FollowOption {
   readonly path: string
   readonly mode?: string | undefined
   readonly owner?: string | number
-  readonly isFromUser?: boolean
 }
 
 /** A user's role may meet paths that others have set up. The lab's own roles restore their default modes and owners. */
 export const fromUser = <O>(options: O): O => ({ ...options, isFromUser: true })
 
-const preserves = ({ preserve, isFromUser = false }: Options): boolean => preserve ?? isFromUser
+export const isFromUser = (options: object): boolean => 'isFromUser' in options
+
+const preserves = (options: Options): boolean => options.preserve ?? isFromUser(options)
 
 const noChanges: WillChange = { change: () => false }
 
@@ -52,6 +53,7 @@ export function adaptToHost<O extends Options, S extends Json>(
     current.lacks ? { ...current, lacks: current.lacks.filter(lack => !isImpliedGroup(options, lack)) } : current
   return {
     ...declared,
+    ...(preserves(options) && { leavesOpen: declared.leavesOpen ?? listUndeclared(options) }),
     diff: (current, will) => adapt(current, will).diff(current, will),
     refuse: (current, will) =>
       adapt(current, will).refuse?.(withoutGroup(current), will) ?? findLinkBlocker(options, current),
@@ -68,6 +70,9 @@ export function adaptToHost<O extends Options, S extends Json>(
     }),
   }
 }
+
+const listUndeclared = (options: Options): readonly string[] =>
+  (['mode', 'owner'] as const).filter(name => options[name] === undefined)
 
 /** Refuses `preserve` on a symlink: a link to a private file would be replaced by a file with the default mode. */
 function findLinkBlocker(

@@ -1,12 +1,13 @@
 /** A file on this machine as the source of an upload. Only its checksum stays in memory. */
 import { createHash } from 'node:crypto'
 import { closeSync, openSync, readSync, type Stats, statSync } from 'node:fs'
+import { isSecretFile, maxSecretBytes } from '../archive/secret-files.ts'
 import type { UploadSource } from '../connection/connection.ts'
 import { sendBytes } from '../connection/upload.ts'
 import { AndamioError } from '../errors.ts'
 import type { Source } from './modes.ts'
 
-type LocalSource = UploadSource & Source
+type LocalSource = UploadSource & Source & { readonly isSecret: boolean }
 
 /** A role is evaluated several times for each host, but an unchanged file is hashed once. */
 const known = new Map<string, LocalFile>()
@@ -14,33 +15,34 @@ const known = new Map<string, LocalFile>()
 /** A file that is younger may change again without a new timestamp: some file systems count in two seconds. */
 const settledMilliseconds = 2000
 
-export function readLocalFile(path: string): LocalSource {
+/** `name` is its path from the root of the folder that is uploaded. */
+export function readLocalFile(path: string, name: string): LocalSource {
   const stats = statSync(path)
-  const earlier = known.get(path)
+  const earlier = known.get(`${path}\0${name}`)
   if (earlier?.isDescribedBy(stats)) return earlier
   const isSettled = Date.now() - stats.ctimeMs > settledMilliseconds
-  const file = new LocalFile(path, stats)
-  if (isSettled) known.set(path, file)
+  const file = new LocalFile(path, name, stats)
+  if (isSettled) known.set(`${path}\0${name}`, file)
   return file
 }
 
-const hashBuffer = Buffer.allocUnsafe(64 * 1024)
+const hashBuffer = Buffer.allocUnsafe(maxSecretBytes)
 
 class LocalFile implements LocalSource {
   readonly size: number = 0
   readonly sha256: string
   readonly isExecutable: boolean
   readonly isPrivate: boolean
+  readonly isSecret: boolean
   readonly #path: string
   readonly #inode: number
   readonly #changedAt: number
 
-  constructor(path: string, { ino, ctimeMs, mode }: Stats) {
+  constructor(path: string, name: string, { ino, ctimeMs, mode }: Stats) {
     this.#path = path
     this.#inode = ino
     this.#changedAt = ctimeMs
     this.isExecutable = (mode & 0o100) !== 0
-    this.isPrivate = (mode & 0o004) === 0
     const [hash, descriptor] = [createHash('sha256'), openSync(path, 'r')]
     try {
       for (let length = readSync(descriptor, hashBuffer); length > 0; length = readSync(descriptor, hashBuffer)) {
@@ -51,6 +53,9 @@ class LocalFile implements LocalSource {
       closeSync(descriptor)
     }
     this.sha256 = hash.digest('hex')
+    // A small file is read at once, so the buffer still has it.
+    this.isSecret = isSecretFile(name, this.size > maxSecretBytes ? undefined : hashBuffer.subarray(0, this.size))
+    this.isPrivate = (mode & 0o004) === 0
   }
 
   isDescribedBy({ ino, ctimeMs, size }: Stats): boolean {

@@ -1,3 +1,4 @@
+import { basename } from 'node:path/posix'
 import { secretFiles } from '../connection/upload.ts'
 import { quote } from '../shell/quote.ts'
 import { raw, sh } from '../shell/sh.ts'
@@ -23,7 +24,7 @@ export type PathState = {
   readonly links?: number
   /** Another file is bind-mounted here. */
   readonly mountPoint?: true
-  /** Where this file is bind-mounted. */
+  /** Where this file is bind-mounted, on the host or in a container. */
   readonly mountedAt?: string
   /** Flags of chattr(1) that a new file would not have. */
   readonly flags?: string
@@ -44,6 +45,13 @@ export function pathScript(paths: readonly string[]): string {
 }
 
 const bindMountsScript = "grep -E '^([^ ]+ ){3}/[^ ]' /proc/self/mountinfo || :"
+
+export const otherMountsKey = 'mounts elsewhere'
+
+/** Prints `^ SOURCE POINT` for the bind mounts of every mount namespace, such as a container's. */
+export const otherMountsScript: string = sh`stat -Lc '%i %n' /proc/[0-9]*/ns/mnt 2>/dev/null | sort -unk 1,1 |
+  sed 's|^[0-9]* ||; s|ns/mnt$|mountinfo|' | xargs -r grep -shE '^([^ ]+ ){3}/[^ ]' | cut -d ' ' -f 4,5 | sort -u | sed 's/^/^ /'
+`
 
 /** Marks the files to which a secret was written. `files` are shell words, which may depend on `$secret`. */
 const secretsScript = (files: string): string => sh`[ ! -f ${secretFiles} ] ||
@@ -136,6 +144,8 @@ interface Index {
   readonly flags: Map<string, string>
   /** Bind mounts. The source is a path within its file system. */
   readonly mounts: { readonly source: string; readonly point: string }[]
+  /** Those of all mount namespaces, by the name of their source, if the probe has looked for them. */
+  readonly otherMounts: Map<string, Index['mounts']>
   /** Maps marker lines, such as `? user web`, to the detail that follows after a tab. */
   readonly marks: Map<string, string>
   readonly errors: { missing: number; other?: string }
@@ -157,10 +167,11 @@ function indexOf(output: string): Index {
     targets: new Map(),
     flags: new Map(),
     mounts: [],
+    otherMounts: new Map(),
     marks: new Map(),
     errors: { missing: 0 },
   }
-  const { stats, hashes, targets, flags, mounts, marks, errors } = latest
+  const { stats, hashes, targets, flags, mounts, otherMounts, marks, errors } = latest
   let link = ''
   for (const line of output.split('\n').filter(Boolean)) {
     if (line.startsWith('= ')) {
@@ -170,7 +181,9 @@ function indexOf(output: string): Index {
     else if (line.startsWith('> ')) targets.set(link, line.slice(2))
     else if (/^[!?*~&-] /.test(line)) marks.set(...splitOnce(line, '\t'))
     else if (/^[A-Za-z-]{13,30} \//.test(line)) flags.set(splitOnce(line, ' ')[1], splitOnce(line, ' ')[0])
-    else if (/^\d+ \d+ \d+:\d+ /.test(line)) mounts.push(mountOf(line))
+    else if (/^\d+ \d+ \d+:\d+ /.test(line)) mounts.push(mountOf(line, 3))
+    else if (line.startsWith('^ '))
+      otherMounts.getOrInsert(basename(mountOf(line, 1).source), []).push(mountOf(line, 1))
     else if (/^\\?[0-9a-f]{64} /.test(line)) hashes.set(...hashOf(line))
     else if (isMissing.test(line)) errors.missing++
     else errors.other ??= line
@@ -190,8 +203,11 @@ function splitOnce(line: string, separator: string): [string, string] {
 export const unescapeMount = (path: string): string =>
   path.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8)))
 
-function mountOf(line: string): Index['mounts'][number] {
-  const [source = '', point = ''] = line.split(' ').slice(3, 5).map(unescapeMount)
+function mountOf(line: string, firstField: number): Index['mounts'][number] {
+  const [source = '', point = ''] = line
+    .split(' ')
+    .slice(firstField, firstField + 2)
+    .map(unescapeMount)
   return { source, point }
 }
 
@@ -210,7 +226,7 @@ function statOf(line: string): Stat {
 
 function describe(
   { bits, links, ids, names, path }: Stat,
-  { hashes, targets, flags, mounts, marks }: Index,
+  { hashes, targets, flags, mounts, otherMounts, marks }: Index,
 ): PathState {
   const type = types[bits & 0xf000] ?? 'other'
   const mode = (bits & 0o7777).toString(8).padStart(4, '0')
@@ -227,7 +243,8 @@ function describe(
   if (type === 'file') {
     const hash = hashes.get(path)
     if (hash === undefined) throw new Error(`the content of ${path} could not be read`)
-    const mountedAt = mounts.find(({ source, point }) => point !== path && path.endsWith(source))?.point
+    const candidates = [...mounts.filter(({ point }) => point !== path), ...(otherMounts.get(basename(path)) ?? [])]
+    const mountedAt = candidates.find(({ source }) => path.endsWith(source))?.point
     // Other chattr flags are set by the file system, or inherited from the folder.
     const ownFlags = flags.get(path)?.replace(/[^AdSsu]/g, '')
     return {

@@ -10,13 +10,17 @@ import type { PathState } from './path-state.ts'
 
 export interface WriteOptions {
   /**
-   * Overwrites an existing file instead of replacing it, so that its hard links and bind mounts get the new content.
-   * This is not atomic: a reader may see a mixture, and a crash may leave one.
+   * Overwrites an existing file instead of replacing it, so that its hard links get the new content. This is not
+   * atomic: a reader may see a mixture, and a crash may leave one. A file that is bind-mounted is always written so.
    */
   readonly inPlace?: boolean
   /** Lets `--diff` show the text of a file that not everyone may read. It never shows one with a `Secret`. */
   readonly showDiff?: boolean
 }
+
+/** A bind mount of a file, as containers have, would keep the old version for ever if the file were replaced. */
+export const writesInPlace = ({ inPlace }: WriteOptions, current: Present<PathState> | Absent): boolean =>
+  inPlace || (current.is === 'present' && current.state.mountedAt !== undefined)
 
 interface Replacement extends WriteOptions {
   readonly validate?: string
@@ -59,7 +63,7 @@ function unchangedScript(path: string, existed: boolean): string {
  * disk is full. Writing clears capabilities, so the attributes are copied again. If it is killed, its folder stays: that
  * has the only intact copy.
  */
-const overwriteScript = ({ path, owner }: FilePart, backup = false): string => sh`
+const overwriteScript = ({ path, owner }: Pick<FilePart, 'path' | 'owner'>, backup = false): string => sh`
 if [ -f ${path} ] && [ ! -L ${path} ]; then
   stage=$(mktemp -d ${join(dirname(path), '.andamio-XXXXXXXX')}); trap 'rm -rf -- "$stage"' EXIT; trap 'exit 1' HUP INT TERM PIPE
   ${raw(keepAttributes)}
@@ -80,10 +84,16 @@ if [ -f ${path} ] && [ ! -L ${path} ]; then
 fi`
 
 /** Puts `$file`, which is in a private folder, in the place of `path`. Without `mode`, its mode is unchanged. */
-export const installScript = (path: string, owner: string, mode: string | undefined, backup = false): string => sh`
+export const installScript = (
+  path: string,
+  owner: string,
+  mode: string | undefined,
+  { backup, inPlace }: { readonly backup: boolean | undefined; readonly inPlace: boolean },
+): string => sh`
 ${raw(keepAttributes)}
 mode=${mode ?? raw('$(stat -c %a -- "$file")')}
 chown -h -- ${owner} "$file"; keep_attributes ${path} "$file"; chmod -- "$mode" "$file"; sync -d "$file"
+${raw(inPlace ? `(${overwriteScript({ path, owner }, backup)}\n)\n[ -e "$file" ] || exit 0` : '')}
 ${raw(renameScript(path, backup))}`
 
 /** For `adopt`: adds a file to the host's list of secret files, which earlier releases did not keep. */

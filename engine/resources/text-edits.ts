@@ -13,8 +13,8 @@ export interface LineEdit {
   /** The line replaces the last one that matches: `/^#?Port /`. If none does, it is inserted. */
   readonly match?: RegExp
   /**
-   * Replaces the first match instead, which is the one that sshd uses. Without this option, there is a warning if that
-   * may be what is meant.
+   * Replaces the first match instead, which is the one that sshd uses. Without this option, the edit is refused if an
+   * earlier line that is no comment would contradict it.
    */
   readonly first?: boolean
   /** Removes all other lines that match. */
@@ -137,25 +137,28 @@ function setLine(lines: readonly string[], desired: string, edit: LineEdit): rea
   return edit.unique ? edited.filter((line, index) => index === at || !isCandidate(line)) : edited
 }
 
-/** Warns if an edit of `text` leaves an earlier setting in force, or keeps the setting only in a later section. */
-export function findEarlierMatch(path: string, text: string, edit: Edit): readonly string[] {
-  if (!('line' in edit) || !edit.match || edit.first !== undefined || known(edit.line) === undefined) return []
+/** Throws `EditError` if an edit of `text` leaves an earlier setting in force, or keeps it only in a later section. */
+export function refuseEarlierMatch(text: string, edit: Edit): void {
+  if (!('line' in edit) || !edit.match || edit.first !== undefined || known(edit.line) === undefined) return
   const desired = String(bytes(edit.line))
-  const lines = text.split(/\r?\n/)
+  const lines = text.replace(/^\ufeff/, '').split(/\r?\n/)
   const isCandidate = (line: string) => line === desired || matches(line, edit.match)
+  const isActive = (line: string) => isCandidate(line) && !/^\s*(#|;|\/\/|$)/.test(line)
   const last = lines.findLastIndex(isCandidate)
-  const active = lines.findIndex(line => isCandidate(line) && !/^\s*(#|;|\/\/|$)/.test(line))
-  if (active < 0 || active === last) return []
-  const [place, advice] = [
-    `${path}:${active + 1}`,
-    'To change the first match, set first: true; to keep changing the last match, set first: false.',
-  ]
-  if (!edit.unique)
-    return lines[active] === desired ? [] : [`${place} also matches ${edit.match}, and stays as it is. ${advice}`]
-  return lines.slice(active, last).some(line => /^\s*(Match\s|Host\s|\[)/i.test(line))
-    ? [`${place} is removed, and only a line in a later section matches ${edit.match}. ${advice}`]
-    : []
+  const earlier = lines.slice(0, Math.max(0, last))
+  const at = earlier.findIndex(line => isActive(line) && (edit.unique || !isSameSetting(line, desired)))
+  if (at < 0 || (edit.unique && !earlier.slice(at).some(line => /^\s*(Match\s|Host\s|\[)/i.test(line)))) return
+  const effect = edit.unique
+    ? `would be removed, and only line ${last + 1}, in a later section, would be set`
+    : `would stay as it is, and may override line ${last + 1}`
+  throw new EditError(
+    `line ${at + 1} also matches ${edit.match}: it ${effect}. ` +
+      'To change the first match, which is the one that sshd uses, set first: true; for the last one, set first: false',
+  )
 }
+
+const isSameSetting = (one: string, other: string): boolean =>
+  one.trim().split(/\s+/).join() === other.trim().split(/\s+/).join()
 
 function setBlock(lines: readonly string[], body: string, edit: BlockEdit): readonly string[] {
   const [begin, end] = markersOf(edit)

@@ -195,13 +195,10 @@ describe('accounts', () => {
 })
 
 describe('links and mounts', () => {
-  it.each([
-    ['ln f g', 'has 2 hard links'],
-    ['touch g; mount --bind f g', 'is bind-mounted at /srv/g'],
-  ])('after %s, writes both in place, or warns', async (script, warning) => {
-    await sh(`echo a >f; ${script}`)
+  it('writes hard links in place, or warns', async () => {
+    await sh('echo a >f; ln f g')
     expect(await converge(r.editFile({ path, edits, inPlace: true, backup: true }))).toBe('')
-    expect(await converge(r.editFile({ path, edits: [{ line: 'c' }] }))).toContain(warning)
+    expect(await converge(r.editFile({ path, edits: [{ line: 'c' }] }))).toContain('has 2 hard links')
     expect(await sh('cat g f~')).toBe('a\nb\na')
   })
 
