@@ -105,7 +105,7 @@ export async function planRestore(run: Run, options: RestoreOptions): Promise<Re
   return { backup, files, snapshot, isEmpty, kubernetesVersion, volumes, time, replacesImages: hasVolumes }
 }
 
-/** Maps volumes to hosts. The NFS export follows a renamed storage host; unmapped node folders are skipped. */
+/** Maps volumes to hosts. The NFS export follows a renamed storage host; any other folder without a place is refused. */
 function mapVolumesToHosts(run: Run, backup: Backup): RestorePlan['volumes'] {
   const folders = volumeFolders(run)
   const hasTargetFolder = (volume: Volume): boolean =>
@@ -115,6 +115,7 @@ function mapVolumesToHosts(run: Run, backup: Backup): RestorePlan['volumes'] {
     isAppFolder(path) &&
     run.lab.hosts.some(({ name }) => name === host) &&
     !folders.some(folder => contains({ host, path }, folder) && folder.path === nfsExportOf(run)?.path)
+  const homeless: Volume[] = []
   const placed = backup.volumes.flatMap(volume => {
     const section = archiveSectionOf(volume)
     const place = `${volume.path} on ${volume.host}`
@@ -128,14 +129,29 @@ function mapVolumesToHosts(run: Run, backup: Backup): RestorePlan['volumes'] {
       const next = `Give the lab a storage host with vars: { nfs-server: { path: ${volume.path} } }, or give --no-volumes.`
       throw mismatchError(run, backup, `the lab has no ${place}`, next)
     }
-    const extract = sh`age -d -i ${backup.key.file} ${backup.file} | tar -x ${section}`
-    run.ending.remind(
-      `Not restored: the inventory has no ${place}. Add it back and restore again, or extract the files:\n${extract}`,
-    )
+    homeless.push(volume)
     return []
   })
+  if (homeless.length > 0) throw homelessVolumesError(run, backup, homeless)
   // A backup may have the folders of both the old and the new storage host. The export comes last, so it wins.
   return [...new Map(placed.map(volume => [archiveSectionOf(volume), volume])).values()]
+}
+
+function homelessVolumesError(run: Run, backup: Backup, volumes: readonly Volume[]): AndamioError {
+  const missing = [...new Set(volumes.map(({ host }) => host))].filter(
+    host => !run.lab.hosts.some(({ name }) => name === host),
+  )
+  const remedy =
+    missing.length > 0
+      ? `Add ${missing.join(', ')} to the inventory's workers, and restore again.`
+      : `Add the folders to vars: { local-storage: { backup: [...] } }, and restore again.`
+  const extract = sh`age -d -i ${backup.key.file} ${backup.file} | tar -x ${volumes.map(archiveSectionOf)}`
+  return mismatchError(
+    run,
+    backup,
+    `the lab has no ${volumes.map(({ host, path }) => `${path} on ${host}`).join(', ')}`,
+    `${remedy} Or restore with --no-volumes, and extract the files:\n${extract}`,
+  )
 }
 
 const isRunning = (hosts: Hosts, host: string): boolean => hosts.found.get(host)?.is === 'running'

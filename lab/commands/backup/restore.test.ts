@@ -79,30 +79,32 @@ it.each<[string, Partial<Contents>]>([
   ['set lab: shop', { lab: 'shop' }],
   ['from Kubernetes 1.20.1', { kubernetesVersion: '1.20.1' }],
   ['/etc/keys/own.yaml', { encryptionFile: '/etc/keys/own.yaml' }],
+  ["Add worker9 to the inventory's workers", { volumes: [{ host: 'worker9', path: '/data', diskBytes: 1 }, exported] }],
   ['no /etc on nfs', { volumes: [{ host: 'nfs', path: '/etc', diskBytes: 1 }] }],
 ])('refuses a backup that does not fit: %s', async (words, differing) => {
   await write(differing)
   await expectRefusal(words)
 })
 
-it('restores the volumes that have a host, and names the others', async () => {
-  const nodes = ['worker1', 'worker9'].map(host => ({ host, path: '/srv/volumes', diskBytes: 1 }))
+it('restores the export to a renamed storage host', async () => {
+  const nodes = [{ host: 'worker1', path: '/srv/volumes', diskBytes: 1 }]
   await write({ volumes: [...nodes, exported, { ...exported, host: 'renamed', diskBytes: 7e6 }] })
   const { exit, stdout } = await run('restore', at('backup'), '--check')
   expect(stdout).toMatch(/would change +worker1 +backup: restore \/srv\/volumes/)
   expect(stdout).toMatch(/would change +nfs +backup: restore \/mnt\/nfs-share/)
   expect(stdout.match(/files [57] MB/g)).toEqual(['files 7 MB'])
-  expect(stdout).toContain('Not restored: the inventory has no /srv/volumes on worker9')
   expect(exit).toBe(2)
 })
 
-it('restores a hostPath folder that the inventory does not name, but no system or home folder', async () => {
+it('restores a hostPath folder that the inventory does not name, but refuses a system or home folder', async () => {
   const folders = ['/data', '/var/log', '/home/ubuntu', '/data/../etc'].map(path => ({
     host: 'worker1',
     path,
     diskBytes: 1,
   }))
   await write({ volumes: [...folders, exported] })
+  await expectRefusal('no /var/log on worker1, /home/ubuntu on worker1, /data/../etc on worker1')
+  await write({ volumes: [...folders.slice(0, 1), exported] })
   const { stdout } = await run('restore', at('backup'), '--check')
   expect(stdout.match(/(?<=worker1 +backup: restore )\/\S+/g)).toEqual(['/data'])
 })
