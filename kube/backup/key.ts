@@ -1,8 +1,9 @@
-import { mkdir, writeFile } from 'node:fs/promises'
+import { mkdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { usageError } from '../../engine/errors.ts'
 import { secretFile } from '../../engine/play/secrets/operator-secrets.ts'
 import { Secret } from '../../engine/shell/secret.ts'
+import { createFile } from '../../engine/state/atomic.ts'
 import { configsFolder } from '../../engine/state/folders.ts'
 
 /** An age identity. */
@@ -21,7 +22,7 @@ export async function createKey(file: string): Promise<void> {
   const identity = await generateX25519Identity()
   const text = `# public key: ${await identityToRecipient(identity)}\n${identity}\n`
   await mkdir(dirname(file), { recursive: true, mode: 0o700 })
-  await writeFile(file, text, { flag: 'wx', mode: 0o600, flush: true })
+  createFile(file, text, 0o600)
 }
 
 /** Throws `secret-unreadable` or `backup-key-wrong`. */

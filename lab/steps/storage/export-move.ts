@@ -1,4 +1,4 @@
-import { existsSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { AndamioError } from '../../../engine/errors.ts'
 import { adviseRestore, commandFor } from '../../../engine/inventory/command-for.ts'
@@ -8,6 +8,7 @@ import type { Run } from '../../../engine/play/run/run.ts'
 import { withRetiredHosts } from '../../../engine/play/steps/hosts.ts'
 import { isWithin } from '../../../engine/resources/prerequisites.ts'
 import { sh } from '../../../engine/shell/sh.ts'
+import { writeFileAtomically } from '../../../engine/state/atomic.ts'
 import { labLayout } from '../../../engine/state/layout.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import type { PersistentVolume } from '../../../kube/api/objects.ts'
@@ -110,8 +111,7 @@ export const hadCluster = (run: Run): boolean =>
 /** Skips static hosts: they have no state folder, and their provider never reports them missing. */
 export function writeExportMarkers(run: Run): void {
   for (const marker of (run.lab.groups.get('storage') ?? []).map(host => exportMarker(run, host)))
-    if (!run.options.check && existsSync(dirname(marker)) && !existsSync(marker))
-      writeFileSync(marker, '', { mode: 0o600 })
+    if (!run.options.check && existsSync(dirname(marker)) && !existsSync(marker)) writeFileAtomically(marker, '')
 }
 
 /** Called once the user has confirmed the removal of these hosts, so that `up` works after an interrupted `down`. */

@@ -1,12 +1,13 @@
 // A new storage host has the address of the old one, but not its files. The mounts of running pods never recover from
 // that, and the folders of their volumes are missing.
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
 import { playList } from '../../../engine/play/plays/play-roles.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { directory } from '../../../engine/resources/directory.ts'
 import { isWithin } from '../../../engine/resources/prerequisites.ts'
+import { readStored, writeFileAtomically } from '../../../engine/state/atomic.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import type { PersistentVolume, Pod } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
@@ -21,8 +22,7 @@ import { isOnHost, listVolumes } from './host-data.ts'
 /** A marker with the storage host's name: written before that host is created, deleted after the pods are replaced, so that a later run can resume. */
 const markerOf = (run: Run): string => join(run.stateFolder, 'stale-mounts')
 
-const isMarked = (run: Run, host: string): boolean =>
-  existsSync(markerOf(run)) && readFileSync(markerOf(run), 'utf8') === host
+const isMarked = (run: Run, host: string): boolean => readStored(markerOf(run)) === host
 
 /** The storage host, if it is missing from a lab that has a control plane. */
 function findMissingStorage({ lab, hosts: { found } }: Run): string | undefined {
@@ -36,7 +36,7 @@ export function noteNewExport(run: Run): void {
   const host = findMissingStorage(run)
   if (host === undefined || run.options.check || isRestore(run)) return
   mkdirSync(run.stateFolder, { recursive: true, mode: 0o700 })
-  writeFileSync(markerOf(run), host, { mode: 0o600 })
+  writeFileAtomically(markerOf(run), host)
 }
 
 /** Gives the provisioner's volumes empty folders on a new export, and replaces the pods that mount it. */
