@@ -1,5 +1,6 @@
 import type { Node, Pod } from '../api/objects.ts'
 import { nodeReadiness, podState } from '../api/readiness.ts'
+import { emptyDirsOf } from '../manifest/empty-dirs.ts'
 import { stringsAt } from '../manifest/references.ts'
 
 /** A pod that shares its node with another of its ReplicaSet, although it prefers a node of its own and one is free. */
@@ -29,7 +30,7 @@ export function findCrowdedPods(pods: readonly Pod[], nodes: readonly Node[]): r
 
 function prefersOwnNode(pod: Pod): boolean {
   const { nodeSelector, affinity } = pod.spec as { nodeSelector?: object; affinity?: { nodeAffinity?: object } }
-  if (nodeSelector || affinity?.nodeAffinity || pod.spec.volumes?.some(({ emptyDir }) => emptyDir)) return false
+  if (nodeSelector || affinity?.nodeAffinity || emptyDirsOf(pod).length > 0) return false
   return stringsAt(pod, 'spec.topologySpreadConstraints.topologyKey').includes('kubernetes.io/hostname')
 }
 

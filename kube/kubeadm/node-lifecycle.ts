@@ -5,8 +5,9 @@ import { type Node, type ObjectRef, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { nodeReadiness } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
-import { barePodLosses, findEmptyDirLosses } from '../manifest/losses.ts'
-import { controllerOf } from '../nodes/data.ts'
+import { fileNodeOf } from '../manifest/file-nodes.ts'
+import { findEvictionLosses } from '../manifest/pod-data.ts'
+import { showWorkload } from '../nodes/data.ts'
 import { labLabel } from './config.ts'
 
 /** Nodes that the lab has created and that its inventory no longer lists. Excludes nodes that others have joined. */
@@ -60,19 +61,22 @@ export async function drainNode(api: ClusterWriter, name: string, limitSeconds =
   const ref: ObjectRef = { apiVersion: 'v1', kind: 'Node', name }
   const node = await api.get<Node>(ref)
   if (!node) return undefined
-  await api.consent(await findDrainLosses(api, name))
+  const pods = await listEvictablePods(api, name)
+  await api.consent(await findEvictionLosses(api, pods))
+  for (const workload of new Set(pods.filter(pod => fileNodeOf(pod) === name).map(showWorkload)))
+    api.notify('info', `The pods of ${workload} wait while ${name} is drained, because it has their files`)
   await api.patch(ref, { spec: { unschedulable: true } })
   await api.until(`pods to leave ${name}`, limitSeconds, async () => evictPods(api, (await api.get<Node>(ref)) ?? node))
   return node
 }
 
-/** What draining or resetting these nodes loses: pods without a controller, and emptyDir volumes. */
+/** What draining or resetting these nodes loses. */
 export async function findDrainLosses(
   reader: ClusterReader,
   nodes: string | readonly string[],
 ): Promise<readonly HostLoss[]> {
   const pods = (await Promise.all([nodes].flat().map(node => listEvictablePods(reader, node)))).flat()
-  return [...barePodLosses(pods), ...(await findEmptyDirLosses(reader, pods.filter(controllerOf)))]
+  return findEvictionLosses(reader, pods)
 }
 
 const listEvictablePods = async (reader: ClusterReader, node: string): Promise<readonly Pod[]> =>

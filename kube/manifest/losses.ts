@@ -4,12 +4,13 @@ import { join } from 'node:path'
 import type { HostLoss, Loss } from '../../engine/report/events.ts'
 import { cluster } from '../api/cluster.ts'
 import { isCustom, kindOf } from '../api/kinds.ts'
-import { type AnyObject, type KubeObject, type Pod, refOf, showRef } from '../api/objects.ts'
-import { type ClusterReader, listWorkloads } from '../api/reader.ts'
-import { controllerOf, emptyDirLosses, showLocation, showWorkload, volumeKind } from '../nodes/data.ts'
+import { type AnyObject, type KubeObject, refOf, showRef } from '../api/objects.ts'
+import type { ClusterReader } from '../api/reader.ts'
+import { showLocation, volumeKind } from '../nodes/data.ts'
 import type { Catalog } from './catalog.ts'
 import { claimKind, deletesClaims, dependentDataOf, dependentsOf, listAllKinds } from './dependents.ts'
 import type { Difference } from './differences.ts'
+import { dataEmptyDirsOf, emptyDirsOf, markedEmptyDirsOf } from './empty-dirs.ts'
 import { manifestsRoot } from './folders.ts'
 import { isRoute } from './gateway/routes.ts'
 import { type Leftovers, losesFiles } from './leftovers.ts'
@@ -26,9 +27,6 @@ import { hasSuppliedValues, holdsData, isLabelledByUs, isMadeByKubernetes, owner
 import { isPasswordKey, passwordsIn } from './passwords.ts'
 import { fieldAt } from './read/parsed.ts'
 import { isClaimOf, stringsAt } from './references.ts'
-
-/** On a workload: the names of its emptyDir volumes that hold data and not scratch files, separated by commas. */
-const dataVolumesAnnotation = 'andamio.dev/data-volumes'
 
 const show = (object: KubeObject): string => showRef(refOf(object))
 
@@ -59,7 +57,7 @@ export function pruneLosses(object: AnyObject, leftovers: Leftovers, catalog: Ca
     ...(isRemovedApp ? [lossOf(`the installation of ${app}`, 'which this inventory does not have')] : []),
     ...(hasOperator ? [lossOf(show(object), 'with whatever its operator deletes')] : []),
     ...(servesRoutes(object) ? routeLosses(others) : []),
-    ...podDataLosses(object),
+    ...podDataLosses(object, markedEmptyDirsOf(object)),
     ...accessLosses(mounts, staying),
     ...terminatingClaimLosses([object], claims, volumes),
     ...dependentLosses,
@@ -152,42 +150,13 @@ export async function findTerminatingClaimLosses(
   return claims.length === 0 ? [] : terminatingClaimLosses(workloads, claims, await reader.list(volumeKind))
 }
 
-const dataVolumesOf = ({ metadata }: AnyObject): readonly string[] =>
-  metadata.annotations?.[dataVolumesAnnotation]?.split(/\s*,\s*/) ?? []
-
 const replicasOf = (workload: AnyObject): number => Number(fieldAt(workload, ['spec', 'replicas']) ?? 1)
 
 /** The emptyDir volumes with data, which are deleted when the workload's pods are replaced. */
-export function podDataLosses(live: AnyObject, names: readonly string[] = dataVolumesOf(live)): readonly HostLoss[] {
-  const lost = [...storesOf(live)].filter(([name, { type }]) => type === 'emptyDir' && names.includes(name))
+export function podDataLosses(live: AnyObject, names: readonly string[] = dataEmptyDirsOf(live)): readonly HostLoss[] {
+  const lost = emptyDirsOf(live).filter(name => names.includes(name))
   if (replicasOf(live) === 0) return []
-  return lost.map(([name]) => lossOf(`the volume "${name}" of ${show(live)}`, 'an emptyDir deleted with its pod'))
-}
-
-export const barePodLosses = (pods: readonly Pod[]): readonly HostLoss[] =>
-  pods.filter(pod => !controllerOf(pod)).map(pod => lossOf(show(pod), 'which no controller creates again'))
-
-/** Programs must expect these folders to be empty after a restart (Filesystem Hierarchy Standard, 3.15 and 3.18). */
-const temporaryFolder = /^\/(tmp|dev\/shm|(var\/)?run(\/.*)?)$/
-
-function isTemporary(pod: KubeObject, volume: string): boolean {
-  const mounts = mountsOf(pod as AnyObject).filter(({ store }) => store.type === 'emptyDir' && store.name === volume)
-  return mounts.length > 0 && mounts.every(({ path }) => temporaryFolder.test(path))
-}
-
-/** The emptyDir volumes that go with these pods, except temporary ones. A workload's annotations have the last word. */
-export async function findEmptyDirLosses(reader: ClusterReader, pods: readonly Pod[]): Promise<readonly HostLoss[]> {
-  if (emptyDirLosses(pods).length === 0) return []
-  const workloads = new Map((await listWorkloads(reader)).map(workload => [show(workload), workload]))
-  function holdsFiles(pod: Pod): boolean {
-    const workload = workloads.get(showWorkload(pod)) ?? (pod as KubeObject as AnyObject)
-    const isScratch = mountsOf(workload).some(mount => mount.isScratch)
-    return (pod.spec.volumes ?? []).some(
-      ({ name, emptyDir }) =>
-        emptyDir && (dataVolumesOf(workload).includes(name) || !(isScratch || isTemporary(pod, name))),
-    )
-  }
-  return emptyDirLosses(pods.filter(holdsFiles))
+  return lost.map(name => lossOf(`the volume "${name}" of ${show(live)}`, 'an emptyDir deleted with its pod'))
 }
 
 const isScaledDown = (live: AnyObject, next: AnyObject, changes: readonly Difference[]): boolean =>
@@ -214,10 +183,10 @@ export async function findUpdateLosses(
   if (!endsPods(live, next, changes)) return access
   const isReplaced =
     kindOf(live) !== 'Job' && changes.some(({ before, after }) => before === 'applied' && after === 'replaced')
-  const names = isReplaced ? storesOf(live).keys() : findReplacedEmptyDirs(live, next)
+  const names = [...(isReplaced ? dataEmptyDirsOf(live) : []), ...findReplacedEmptyDirs(live, next)]
   const deletes = isScaledDown(live, next, changes) && deletesClaims(next, 'whenScaled')
   return [
-    ...podDataLosses(live, [...names, ...dataVolumesOf(live), ...dataVolumesOf(next)]),
+    ...podDataLosses(live, [...names, ...markedEmptyDirsOf(live), ...markedEmptyDirsOf(next)]),
     ...access,
     ...(servesRoutes(live) && !servesRoutes(next) ? routeLosses(await listAllKinds(reader)) : []),
     ...(deletes ? await findScaleLosses(reader, next) : []),

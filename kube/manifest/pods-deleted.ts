@@ -5,8 +5,9 @@ import { type AnyObject, type KubeObject, type Pod, refOf } from '../api/objects
 import type { ClusterReader } from '../api/reader.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { controllerOf } from '../nodes/data.ts'
-import { findEmptyDirLosses, findTerminatingClaimLosses } from './losses.ts'
+import { findTerminatingClaimLosses } from './losses.ts'
 import { storesOf } from './mounts.ts'
+import { findRestartLosses } from './pod-data.ts'
 import { fieldAt } from './read/parsed.ts'
 
 const limitSeconds = 300
@@ -36,8 +37,7 @@ export function podsDeleted(
       target: cluster,
       async read(reader: ClusterReader) {
         const remaining = await listRemaining(reader)
-        const emptyDirs = isRestore ? [] : await findEmptyDirLosses(reader, remaining)
-        const loses = [...emptyDirs, ...(await findTerminatingClaimLosses(reader, remaining))]
+        const loses = await (isRestore ? findTerminatingClaimLosses : findRestartLosses)(reader, remaining)
         return present({ names: remaining.map(({ metadata }) => metadata.name), loses })
       },
     },

@@ -11,7 +11,6 @@ import { readPods } from './diagnosis.ts'
 import { hasForgottenServers } from './forgotten-servers.ts'
 import { findTerminatingClaimLosses, podDataLosses } from './losses.ts'
 import { manifest } from './manifest.ts'
-import { storesOf } from './mounts.ts'
 import { readTime } from './pod-failures/evidence.ts'
 import { fieldAt } from './read/parsed.ts'
 
@@ -68,7 +67,7 @@ function serversEnded(
       const [object, { differs = [] } = {}] = [live[index], servers[index]]
       if (!object) return []
       const ofUpdate = differs.flatMap(({ loses = [] }) => loses)
-      const ofPods = podDataLosses(object, [...storesOf(object).keys()])
+      const ofPods = podDataLosses(object)
       return { id, loses: [...ofUpdate, ...ofPods, ...(await findTerminatingClaimLosses(reader, [object]))] }
     })
     const found = (await Promise.all(running)).flat()

@@ -1,8 +1,6 @@
 /** Where the cluster keeps files on its hosts: in PersistentVolumes, and in pods. */
 import { resolve } from 'node:path/posix'
-import type { HostLoss } from '../../engine/report/events.ts'
 import { isWithin } from '../../engine/resources/prerequisites.ts'
-import { cluster } from '../api/cluster.ts'
 import { type KubeObject, type PersistentVolume, type Pod, showRef } from '../api/objects.ts'
 
 export const volumeKind = { apiVersion: 'v1', kind: 'PersistentVolume' }
@@ -58,21 +56,4 @@ export function showWorkload(pod: Pod): string {
   const suffix = `-${pod.metadata.labels?.['pod-template-hash']}`
   const isOfDeployment = owner.kind === 'ReplicaSet' && owner.name.endsWith(suffix)
   return showRef(isOfDeployment ? { ...owner, kind: 'Deployment', name: owner.name.slice(0, -suffix.length) } : owner)
-}
-
-/** One loss for each controller, not for each pod: an evicted pod may be evicted again under another name. */
-export function emptyDirLosses(pods: readonly Pod[]): readonly HostLoss[] {
-  const nodesByOwner = new Map<string, Set<string>>()
-  for (const pod of pods) {
-    const { nodeName, volumes } = pod.spec
-    if (!nodeName || !volumes?.some(({ emptyDir }) => emptyDir)) continue
-    const owner = showWorkload(pod)
-    nodesByOwner.set(owner, (nodesByOwner.get(owner) ?? new Set<string>()).add(nodeName))
-  }
-  return [...nodesByOwner].map(([owner, nodes]) => ({
-    host: cluster.name,
-    what: `the emptyDir volumes of ${owner}`,
-    detail: `on ${[...nodes].sort().join(', ')}`,
-    consent: 'yes',
-  }))
 }

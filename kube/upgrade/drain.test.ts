@@ -3,10 +3,20 @@ import type { Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { findDegradedWorkloads, findDrainObstacles } from './drain.ts'
 
-function pod(name: string, nodeName: string, { owner = 'ReplicaSet', ready = true, volumes = [{}] } = {}) {
+function pod(
+  name: string,
+  nodeName: string,
+  { owner = 'ReplicaSet', ready = true, volumes = [{}], mountPath = '/data' } = {},
+) {
   const ownerReferences = owner ? [{ kind: owner, name: 'web', uid: owner, controller: true }] : []
   const status = { phase: 'Running', conditions: [{ type: 'Ready', status: ready ? 'True' : 'False' }] }
-  return { metadata: { name, namespace: 'n', ownerReferences }, spec: { nodeName, volumes }, status } as unknown as Pod
+  const kind = { apiVersion: 'v1', kind: 'Pod' }
+  return {
+    ...kind,
+    metadata: { name, namespace: 'n', ownerReferences },
+    spec: { nodeName, volumes, containers: [{ volumeMounts: [{ name: 'tmp', mountPath }] }] },
+    status,
+  } as unknown as Pod
 }
 
 const budget = (name: string, disruptionsAllowed: number, desiredHealthy: number, expectedPods: number) => ({
@@ -19,6 +29,7 @@ const objects = {
     pod('bare', 'a', { owner: '' }),
     pod('elsewhere', 'b', { owner: '' }),
     pod('cache', 'a', { volumes: [{ emptyDir: {} }] }),
+    pod('scratch', 'a', { owner: 'Job', volumes: [{ name: 'tmp', emptyDir: {} }], mountPath: '/tmp' }),
     pod('agent', 'a', { owner: 'DaemonSet', volumes: [{ emptyDir: {} }] }),
   ],
   PodDisruptionBudget: [
@@ -28,7 +39,9 @@ const objects = {
     budget('unused', 0, 1, 0),
   ],
 }
-const api = { list: async ({ kind }: { kind: keyof typeof objects }) => objects[kind] } as unknown as ClusterReader
+const api = {
+  list: async ({ kind }: { kind: keyof typeof objects }) => objects[kind] ?? [],
+} as unknown as ClusterReader
 
 test('names what blocks a drain, and what it deletes', async () => {
   expect(await findDrainObstacles(api, ['a'], false)).toEqual({

@@ -12,7 +12,8 @@ import type { ClusterReader } from '../api/reader.ts'
 import { podState } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import { drainNode, isEvictable } from '../kubeadm/node-lifecycle.ts'
-import { controllerOf, emptyDirLosses } from '../nodes/data.ts'
+import { findEvictionLosses } from '../manifest/pod-data.ts'
+import { controllerOf } from '../nodes/data.ts'
 
 export interface DrainObstacles {
   /** One message for each object that blocks the drain. */
@@ -48,7 +49,7 @@ export async function findDrainObstacles(
   const bare = evicted.filter(pod => !controllerOf(pod))
   return {
     blocking: [...blockingBudgets, ...bare.map(pod => `${show('Pod', pod)} has no controller that would recreate it`)],
-    losses: emptyDirLosses(evicted),
+    losses: await findEvictionLosses(api, evicted.filter(controllerOf)),
   }
 }
 

@@ -199,12 +199,12 @@ const losses: Readonly<Record<string, Readonly<Record<string, () => Promise<Atte
     'the volume "uploads"': () => edit(shop(uploads()), shop(uploads('web:2')), readUploads),
     'the old value of password': () =>
       edit(shop(login('old')), shop(login('new')), () => liveField(cluster, login(''), 'data.password')),
+  },
+  'kube/manifest/pod-data.ts': {
     async 'Pod default/bare, which no controller'() {
       await cluster.up(shop(bare))
       return { run: () => perform([askToStopNodes()], { selected: ['worker1'] }), read: readAlive(bare) }
     },
-  },
-  'kube/nodes/data.ts': {
     async 'emptyDir volumes of Deployment default/web'() {
       await cluster.up(shop(uploads()))
       return { run: () => perform([deletePods('shop')], {}, shop(uploads())), read: readUploads }
@@ -288,6 +288,7 @@ const elsewhere = {
   'lab/steps/hosts/uninstall.ts': 'test/hosts/uninstall.e2e.ts',
   'lab/steps/storage/app-volumes.ts': 'test/api/app-volumes.e2e.ts',
   'lab/steps/storage/power-cut.ts': 'test/api/losses.e2e.ts',
+  'roles/local-storage/filled-folder.ts': 'test/lab/data-stays.e2e.ts',
 }
 
 test('every file that declares a loss for --yes is in the table', () => {

@@ -294,12 +294,9 @@ test('up does not wait for a deleted claim that its pods keep, and creates it ag
   expect(await api.get(ref)).toMatchObject({ status: { phase: 'Bound' } })
 })
 
-test('stopping a node names its bare pods and marked emptyDirs, and protection does not refuse it', async () => {
+test('stopping a node names its bare pods and emptyDirs, and protection does not refuse it', async () => {
   const pod = { nodeName: 'worker1', volumes: [{ name: 'uploads', emptyDir: {} }] }
-  const marked = withMetadata(deployment('web', { pod }), { annotations: { 'andamio.dev/data-volumes': 'uploads' } })
-  await cluster.up(
-    shop(marked, deployment('scratch', { pod }), objectOf('v1', 'Pod', 'bare', { spec: podSpec({ pod }) })),
-  )
+  await cluster.up(shop(deployment('web', { pod }), objectOf('v1', 'Pod', 'bare', { spec: podSpec({ pod }) })))
   const nodes = ['cp', 'worker1', 'worker2']
   let yes = true
   const stop = (...selected: string[]) =>
@@ -310,7 +307,7 @@ test('stopping a node names its bare pods and marked emptyDirs, and protection d
     })
   expect(await stop('worker1')).toEqual([
     expect.stringContaining('May destroy on cluster: Pod default/bare'),
-    expect.stringContaining('the volume "uploads" of Deployment default/web'),
+    expect.stringContaining('the emptyDir volumes of Deployment default/web'),
   ])
   yes = false
   expect([await stop('worker2'), await stop(...nodes)]).toEqual([[], []])

@@ -9,6 +9,7 @@ import { etcdHostsOf, findEtcdHosts } from '../../../kube/control-plane/etcd.ts'
 import { type HostComponent, leaderOf } from '../../../kube/faults/components.ts'
 import { type Fault, fieldFault } from '../../../kube/faults/faults.ts'
 import { addons } from '../../../kube/kubeadm/addons.ts'
+import { dataEmptyDirsOf } from '../../../kube/manifest/empty-dirs.ts'
 import { belongsTo } from '../../../kube/manifest/ownership.ts'
 import { isServing, podsOf, portsOf } from '../../../kube/manifest/service-ports.ts'
 import { images } from '../../../kube/versions.ts'
@@ -41,7 +42,7 @@ const plainWorkers = (run: Run): readonly string[] =>
 /** Picks the worker with the fewest emptyDir volumes, which pods lose when they leave a NotReady node. */
 function safestWorker(run: Run, { pods }: ObservedCluster): string {
   const atRisk = (host: string): number =>
-    pods.filter(({ spec }) => spec.nodeName === host && spec.volumes?.some(({ emptyDir }) => emptyDir)).length
+    pods.filter(pod => pod.spec.nodeName === host && dataEmptyDirsOf(pod).length > 0).length
   const candidates = [plainWorkers(run), hostsIn(run, 'workers'), controlPlanes(run)].find(({ length }) => length > 0)
   return candidates?.toSorted((a, b) => atRisk(b) - atRisk(a)).at(-1) ?? ''
 }

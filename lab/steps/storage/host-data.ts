@@ -15,6 +15,7 @@ import {
   readMembers,
 } from '../../../kube/control-plane/etcd.ts'
 import { listLoadedNames, shortenName } from '../../../kube/images/loaded.ts'
+import { mountsOf } from '../../../kube/manifest/mounts.ts'
 import { isDataFolder, locateVolume, showVolume, volumeKind } from '../../../kube/nodes/data.ts'
 import { readerOf } from '../../../kube/nodes/target.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
@@ -81,12 +82,16 @@ export async function findDataFolders(
   run: Run,
   host: string,
   volumes: readonly PersistentVolume[] = [],
+  otherPaths: readonly string[] = [],
 ): Promise<readonly DataFolder[]> {
   // A hostPath volume without an affinity has files wherever its pod has run.
   const candidates = volumes.filter(volume => isOnHost(run, volume, host) || locateVolume(volume).hosts.length === 0)
   const paths = candidates.flatMap(volume => locateVolume(volume).path ?? [])
   const folders = nodeFolders(run, host).map(({ path }) => path)
-  const rows = (await tryReadOn(run, host, sizesScript([...paths, ...folders])))?.matchAll(/^(\d+)\t(.+)$/gm) ?? []
+  const rows =
+    (await tryReadOn(run, host, sizesScript([...new Set([...paths, ...folders, ...otherPaths])])))?.matchAll(
+      /^(\d+)\t(.+)$/gm,
+    ) ?? []
   const sizes = new Map([...rows].map(([, megabytes, path = '']) => [path, `${megabytes} MB`]))
   const named = candidates.flatMap(volume => {
     const { path } = locateVolume(volume)
@@ -105,8 +110,12 @@ export async function findDataFolders(
 export async function findDiskLosses(run: Run, hosts: readonly string[]): Promise<readonly HostLoss[]> {
   if (hosts.length === 0 || !hasCluster(run.lab)) return hosts.map(diskLoss)
   const volumes = await listVolumes(run)
+  const hostPaths = systemsIn(run)
+    .flatMap(({ use }) => use.documents ?? [])
+    .flatMap(({ object }) => mountsOf(object))
+    .flatMap(({ store, isReadOnly }) => (store.type === 'hostPath' && !isReadOnly ? store.name : []))
   async function describe(host: string): Promise<HostLoss> {
-    const parts = (await findDataFolders(run, host, volumes)).map(({ description }) => description)
+    const parts = (await findDataFolders(run, host, volumes, hostPaths)).map(({ description }) => description)
     if (host === run.lab.groups.get(labRegistry.group)?.[0])
       parts.push(...listLoadedNames(run.stateFolder).map(name => `the image ${shortenName(name)}`))
     if (!volumes) parts.push('any volumes on it (the cluster does not answer)')

@@ -5,22 +5,29 @@ import type { Run } from '../../../engine/play/run/run.ts'
 import { promptForLabName } from '../../../engine/play/steps/confirm.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
-import type { Pod } from '../../../kube/api/objects.ts'
+import type { AnyObject, KubeObject, Pod } from '../../../kube/api/objects.ts'
 import { listWorkloads } from '../../../kube/api/reader.ts'
-import { isEvictable } from '../../../kube/kubeadm/node-lifecycle.ts'
-import { podsOfWorkload } from '../../../kube/manifest/diagnosis.ts'
-import { barePodLosses, findTerminatingClaimLosses, podDataLosses } from '../../../kube/manifest/losses.ts'
+import { findDrainLosses, isEvictable } from '../../../kube/kubeadm/node-lifecycle.ts'
+import { findTerminatingClaimLosses, podDataLosses } from '../../../kube/manifest/losses.ts'
 import { ownerLabelOf, ownerOf } from '../../../kube/manifest/ownership.ts'
+import { controllerOf } from '../../../kube/nodes/data.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import { findPowerCutLosses, unsyncedWrites } from './power-cut.ts'
 
 /** Lists the data at risk if pods are replaced: all pods, or only those of these manifest folders. */
 export async function findPodData(run: Run, folders?: readonly string[]): Promise<readonly HostLoss[]> {
   const { reader } = expectPresent(await run.hosts.api(cluster), 'The cluster')
-  return (await listWorkloads(reader))
-    .filter(workload => folders?.some(folder => ownerOf(run.lab.name, folder) === ownerLabelOf(workload)) ?? true)
-    .flatMap(workload => podDataLosses(workload))
-    .map(loss => ({ ...loss, detail: 'if its pod is replaced', risk: 'possible' }))
+  const [workloads, pods] = await Promise.all([
+    listWorkloads(reader),
+    reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
+  ])
+  const barePods = pods.filter(pod => !controllerOf(pod) && isEvictable(pod)) as readonly KubeObject[] as AnyObject[]
+  const users = [...workloads, ...barePods].filter(
+    user => folders?.some(folder => ownerOf(run.lab.name, folder) === ownerLabelOf(user)) ?? true,
+  )
+  return [...users.flatMap(user => podDataLosses(user)), ...(await findTerminatingClaimLosses(reader, users))].map(
+    loss => ({ ...loss, detail: 'if its pod is replaced', risk: 'possible' }),
+  )
 }
 
 /** Ends a question that is asked before the lab is read, so that its answer also covers what `findPodData` finds. */
@@ -51,7 +58,7 @@ export const askToStopNodes = ({ cutsPower = false }: { readonly cutsPower?: boo
 
       const nodes = evicted.join(', ')
       const [evictions, writes] = await Promise.all([
-        lookUp(run, evicted, findEvictionLosses, () => {
+        lookUp(run, evicted, findLossesOfNodes, () => {
           run.ending.remind(`The cluster did not answer. If it runs, it evicts the pods of ${nodes} in a few minutes.`)
           return []
         }),
@@ -81,23 +88,7 @@ async function lookUp(
   })
 }
 
-async function findEvictionLosses(run: Run, nodes: readonly string[]): Promise<readonly HostLoss[]> {
+async function findLossesOfNodes(run: Run, nodes: readonly string[]): Promise<readonly HostLoss[]> {
   const api = await run.hosts.api(cluster)
-  if (api.is === 'absent') return []
-  const { reader } = expectPresent(api, 'The cluster')
-  const isEvicted = (pod: Pod): boolean => nodes.includes(pod.spec.nodeName ?? '') && isEvictable(pod)
-  const [pods, workloads] = await Promise.all([
-    reader.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }),
-    listWorkloads(reader),
-  ])
-  const evicted = pods.filter(isEvicted)
-  const marked = workloads.map(async workload => {
-    const losses = podDataLosses(workload)
-    return losses.length > 0 && (await podsOfWorkload(reader, workload)).some(isEvicted) ? losses : []
-  })
-  return [
-    ...barePodLosses(evicted),
-    ...(await Promise.all(marked)).flat(),
-    ...(await findTerminatingClaimLosses(reader, evicted)),
-  ]
+  return api.is === 'absent' ? [] : findDrainLosses(expectPresent(api, 'The cluster').reader, nodes)
 }
