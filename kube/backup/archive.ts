@@ -37,6 +37,7 @@ const index = z.object({
   encryptionFile: z.string().optional(),
   /** Earlier releases did not record it, and had the default. */
   serviceSubnet: z.cidrv4().optional(),
+  podSubnet: z.cidrv4().optional(),
   /** Address of the NFS server, as PersistentVolumes refer to it. Its export is the last of `volumes`. */
   storageAddress: z.string().optional(),
   volumes: z.array(z.object({ host: z.string(), path: z.string(), diskBytes: z.number() })),

@@ -4,6 +4,7 @@ import { raw, sh } from '../../engine/shell/sh.ts'
 import { etcdctlScript } from '../control-plane/etcd.ts'
 import { encryptionFileScript, saveEncryptionScript, sharedFiles } from '../control-plane/shared-files.ts'
 import { nodePaths } from '../kubeadm/config.ts'
+import { parsePodSubnet, podSubnetLine } from '../nodes/pod-network.ts'
 import { parseServiceSubnet, serviceSubnetLine } from '../nodes/service-subnet.ts'
 import { type Contents, controlPlaneSection } from './archive.ts'
 import { copyOutput, packFolder } from './folders.ts'
@@ -38,14 +39,15 @@ export const identityScript = sh`
 sed -n 's/^ *image: .*kube-apiserver:v//p' ${apiServerManifest} || exit
 echo "$(${raw(encryptionFileScript)})"
 echo "$(grep -m 1 -E ${serviceSubnetLine} ${apiServerManifest})"
+echo "$(grep -m 1 -E ${podSubnetLine} ${`${nodePaths().manifests}/kube-controller-manager.yaml`})"
 cat ${nodePaths().ca}`
 
-type Identity = Pick<Contents, 'kubernetesVersion' | 'encryptionFile' | 'serviceSubnet' | 'ca'>
+type Identity = Pick<Contents, 'kubernetesVersion' | 'encryptionFile' | 'serviceSubnet' | 'podSubnet' | 'ca'>
 
 export function parseIdentity(output: string): Identity {
-  const [kubernetesVersion = '', encryptionFile, flag = '', ...ca] = output.split('\n')
-  const serviceSubnet = parseServiceSubnet(flag)
-  return { kubernetesVersion, serviceSubnet, ca: ca.join('\n'), ...(encryptionFile && { encryptionFile }) }
+  const [kubernetesVersion = '', encryptionFile, serviceFlag = '', podFlag = '', ...ca] = output.split('\n')
+  const subnets = { serviceSubnet: parseServiceSubnet(serviceFlag), podSubnet: parsePodSubnet(podFlag) }
+  return { kubernetesVersion, ...subnets, ca: ca.join('\n'), ...(encryptionFile && { encryptionFile }) }
 }
 
 const workDir = `${nodePaths().stateDir}/backup`

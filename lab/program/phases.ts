@@ -15,6 +15,7 @@ import { resumeForward } from '../daemons/background-forward.ts'
 import type { OwnRoles } from '../inventory/own-roles.ts'
 import { credentials } from '../steps/access/credentials.ts'
 import { updateKubeconfig } from '../steps/access/kubeconfig.ts'
+import { keepAnnouncedAddresses } from '../steps/cluster/announcements.ts'
 import {
   encryptSecrets,
   joinControlPlanes,
@@ -30,6 +31,7 @@ import { repairNetwork } from '../steps/cluster/network-repair.ts'
 import { awaitRequests } from '../steps/cluster/requests.ts'
 import { surveyControlPlane } from '../steps/cluster/survey.ts'
 import { awaitWorkloadStatus } from '../steps/cluster/workload-status.ts'
+import { withdrawFormerExports } from '../steps/hosts/former-exports.ts'
 import { storeProtection } from '../steps/hosts/protect.ts'
 import { askToRetire, retire } from '../steps/hosts/retire.ts'
 import { needNoRestore } from '../steps/hosts/state-folder.ts'
@@ -93,6 +95,7 @@ export const upPhases = (ownRoles: OwnRoles): Phases => ({
     ),
   retireHosts: () => [
     updateKubeconfig(),
+    keepAnnouncedAddresses(),
     askToAdopt(),
     publishImages(),
     distributeLoadedImages(),
@@ -105,6 +108,7 @@ export const upPhases = (ownRoles: OwnRoles): Phases => ({
   ],
   finish: () => [
     withdrawClaimsExport(),
+    withdrawFormerExports(),
     ...ownRoles.plays('Apply your roles', 'after-cluster'),
     installTools(),
     checkControlPlane(),

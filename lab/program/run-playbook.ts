@@ -48,6 +48,7 @@ import { localHostsFact } from '../../roles/containerd/drop-ins.ts'
 import { builderFact } from '../../roles/images/builder.ts'
 import { healthOnlyFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
+import { announcesDefaultRangeFact, hasOwnNetwork } from '../../systems/metallb/pool.ts'
 import { backupsOf } from '../commands/backup/loss-prompt.ts'
 import { limitCloudWaits } from '../commands/env/cloud.ts'
 import { adviseRecovery } from '../commands/status/recovery.ts'
@@ -243,6 +244,7 @@ const initialFacts = (
   [writesFact]: !check,
   [setsClocksFact]: ['local', 'multipass', 'vagrant'].includes(lab.provider),
   [hostsStayFact]: lab.provider === 'static' || (lab.provider === 'vagrant' && 'folder' in lab.settings),
+  [announcesDefaultRangeFact]: hasOwnNetwork(lab.provider),
   [localHostsFact]: lab.provider === 'local',
   [resolverFact]: lab.provider === 'local' ? hostResolver() : null,
 })
