@@ -20,6 +20,27 @@ test('reads the login of that registry only', async () => {
   expect(await loginIn(config, 'ghcr.io')).toBeUndefined()
 })
 
+test.each([
+  ['quay.io/team/web:1', 'web x'],
+  ['quay.io/team/db@sha256:0a', 'team x'],
+  ['quay.io/teams/web', 'all x'],
+  ['quay.io', 'all x'],
+  ['localhost:5000/team/web:1', 'local x'],
+])('takes the most specific of the logins that Podman has for %s', async (name, login) => {
+  // As in containers-auth.json(5).
+  const users = { 'quay.io': 'all', 'quay.io/team': 'team', 'quay.io/team/web': 'web', 'localhost:5000/team': 'local' }
+  const auths = Object.fromEntries(Object.entries(users).map(([key, user]) => [key, { auth: btoa(`${user}:x`) }]))
+  expect(await loginIn({ auths }, name)).toBe(login)
+})
+
+test('an identity token is a password for Azure, and is named for other registries', async () => {
+  const entry = { auth: btoa('ana:'), identitytoken: 'refresh' }
+  const auths = { 'shop.azurecr.io': entry, 'quay.io': entry }
+  expect(await loginIn({ auths }, 'shop.azurecr.io')).toBe('00000000-0000-0000-0000-000000000000 refresh')
+  const failure = { code: 'registry-access', cause: expect.stringContaining('identity token') }
+  await expect(loginIn({ auths }, 'quay.io')).rejects.toMatchObject({ failure })
+})
+
 test("asks Docker Desktop's credential helper", async () => {
   // As in docs.docker.com/reference/cli/docker/login, "Credential helper protocol".
   const script = `read -r server; [ "$1 $server" = 'get ghcr.io' ] && echo '{"Username":"david","Secret":"passw0rd1"}' && exit

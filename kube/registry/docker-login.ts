@@ -14,7 +14,9 @@ export interface RegistryLogin {
 }
 
 const config = z.object({
-  auths: z.record(z.string(), z.object({ auth: z.string().optional() })).default({}),
+  auths: z
+    .record(z.string(), z.object({ auth: z.string().optional(), identitytoken: z.string().optional() }))
+    .default({}),
   credHelpers: z.record(z.string(), z.string()).default({}),
   credsStore: z.string().optional(),
 })
@@ -35,10 +37,16 @@ const listLoginFiles = (env: NodeJS.ProcessEnv, home = env.HOME ?? homedir()): r
 ]
 
 /**
- * The login that `docker login` or `podman login` has stored on this machine for a registry, if there is one. Without
- * one, it throws `registry-access` if a file or a credential helper that may have it is broken.
+ * The login that `docker login` or `podman login` has stored on this machine for a registry or a fully qualified image
+ * name, if there is one. Without one, it throws `registry-access` if a file or a credential helper that may have it is
+ * broken.
  */
-export async function findLogin(registry: string, env = process.env): Promise<RegistryLogin | undefined> {
+export async function findLogin(name: string, env = process.env): Promise<RegistryLogin | undefined> {
+  const [registry = '', ...path] = name.split('/')
+  // Podman also stores logins for a namespace or a repository. The longest one counts.
+  const scopes = path
+    .map((_, end) => [registry, ...path.slice(0, end + 1)].join('/').replace(/[:@][^/]*$/, ''))
+    .reverse()
   let firstError: Error | undefined
   const server = registry === 'docker.io' ? dockerHub : registry
   for (const file of listLoginFiles(env)) {
@@ -52,19 +60,32 @@ export async function findLogin(registry: string, env = process.env): Promise<Re
     )
     if (!found) continue
     const helper = found.credHelpers[server] ?? found.credHelpers[registry] ?? found.credsStore
-    const login =
+    const fromHelper =
       helper &&
       (await runCredentialHelper(helper, server).catch(({ message }: Error) =>
         fail(message, `Repair that program. Or remove "${helper}" from the file, and log in again.`),
       ))
-    if (login) return login
-    const { auth } = found.auths[server] ?? found.auths[registry] ?? found.auths[`https://${registry}`] ?? {}
-    if (!auth) continue
-    const [user = '', ...password] = Buffer.from(auth, 'base64').toString().split(':')
-    return { user, password: new Secret(password.join(':')) }
+    const entries = [...scopes, server, registry, `https://${registry}`].map(key => found.auths[key])
+    const login = fromHelper || entries.map(loginOf).find(Boolean)
+    if (!login) continue
+    if (login.user !== identityTokenUser) return login
+    if (registry.endsWith('.azurecr.io')) return { ...login, user: azureTokenUser }
+    fail('it is an identity token, which only Docker and Podman can use', 'Log in again with an access token.')
   }
   if (firstError) throw firstError
   return undefined
+}
+
+/** In place of a user, it marks the password as an OAuth refresh token. */
+const identityTokenUser = '<token>'
+/** Azure takes such a token as the password of this user. */
+const azureTokenUser = '00000000-0000-0000-0000-000000000000'
+
+function loginOf({ auth, identitytoken }: z.infer<typeof config>['auths'][string] = {}): RegistryLogin | undefined {
+  if (identitytoken) return { user: identityTokenUser, password: new Secret(identitytoken) }
+  if (!auth) return undefined
+  const [user = '', ...password] = Buffer.from(auth, 'base64').toString().split(':')
+  return { user, password: new Secret(password.join(':')) }
 }
 
 const readConfig = async (file: string): Promise<z.infer<typeof config>> =>

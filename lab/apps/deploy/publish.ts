@@ -53,7 +53,7 @@ async function findCredentials(run: Run, { app, name: { registry, repository } }
   const vars = run.view(sharedTarget).varsOf(images)
   const settings = { ...vars, registry, account: vars.account || repository.replace(/\/.*/, '') }
   if (vars.passwordFile !== '' && (vars.registry || 'docker.io') === registry) return readRegistryCredentials(settings)
-  const login = await findLogin(registry)
+  const login = await findLogin(`${registry}/${repository}`)
   if (login) return { login, ca: [registry, ''].includes(vars.registry) ? readRegistryCa(settings) : undefined }
   const withoutDocker =
     registry === 'docker.io'
