@@ -138,6 +138,6 @@ export function isConfidential(key: string, values: readonly unknown[]): boolean
   return secretsInCommand(texts).length > 0 || texts.some(namesSecret)
 }
 
-/** A setting in a configuration file: `requirepass X`, `"token": "X"`. */
+/** A setting in a configuration file or a list: `requirepass X`, `"token": "X"`, `["--password","X"]`. */
 const namesSecret = (text: string): boolean =>
-  text.matchAll(/(?<![\w.-])([\w.-]+)["']?[\s=:]/g).some(([, name = '']) => isSecretName(name))
+  text.matchAll(/(?<![\w.-])([\w.-]+)["']?[\s=:,]/g).some(([, name = '']) => isSecretName(name))
