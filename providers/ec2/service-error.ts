@@ -135,7 +135,7 @@ const translations: readonly Translation[] = [
       code: 'ec2-credentials-expired',
       message: 'The credentials for AWS have expired',
       place: place(context),
-      cause: context.message,
+      cause: `${context.message}${describeFileDefect()}`,
       next: adviseOnCredentials(
         context,
         `Get new ones (\`aws sso login\`, a new session token, or "Start Lab" at AWS Academy), and run the same command again: it continues.${adviseOnKeys()}`,
@@ -174,7 +174,7 @@ const translations: readonly Translation[] = [
       code: 'ec2-credentials-expired',
       message: 'The AWS Academy session has ended',
       place: place(context),
-      cause: context.message,
+      cause: `${context.message}${describeFileDefect()}`,
       next: adviseOnCredentials(
         context,
         `${renewAcademySession} Then run the same command again: it continues.${adviseOnKeys()}`,
@@ -348,7 +348,7 @@ function findClockFailure(error: unknown, context: ErrorContext): Failure | unde
     message: `This machine's clock is ${Math.abs(minutes)} minutes ${minutes > 0 ? 'behind' : 'ahead of'} that of AWS`,
     place: place(context),
     cause: context.message,
-    next: 'Set the clock and its time zone, then run the same command again. In WSL, run: sudo hwclock --hctosys',
+    next: 'Set the clock and its time zone, then run the same command again. WSL takes the time from Windows after: wsl.exe --shutdown',
   }
 }
 
