@@ -19,6 +19,7 @@ export interface LaunchSpec {
   readonly disk: string
   /** User data for cloud-init. */
   readonly userData: string
+  readonly zone: string | undefined
 }
 
 /**
@@ -97,13 +98,38 @@ export class MultipassClient {
   }
 
   /**
+   * Each zone has its own subnet, so a lab must stay in one: that of its `instances`, or else the first available one.
+   * Undefined before Multipass 1.17 and for a driver without zones, where the command `zones` fails.
+   */
+  async chooseZone(instances: readonly string[]): Promise<string | undefined> {
+    const listed = await this.list()
+    const existing = instances.map(name => listed.get(name)).find(Boolean)
+    if (existing) return existing.zone
+    const args = ['zones', '--format', 'json']
+    const { code, stdout } = await this.#call(multipass, { args, limitSeconds: limits.query, signal: this.#signal })
+    if (code !== 0) return undefined
+    const zones = parseToolOutput(multipass, ['zones'], stdout.toString('utf8'), zonesSchema)
+    return Object.keys(zones).find(name => zones[name]?.available)
+  }
+
+  /**
    * User data goes through stdin: it contains a key, and the snap may not read files in hidden folders such as the
    * state folder.
    */
-  async launch({ name, release, cpus, memory, disk, userData }: LaunchSpec): Promise<void> {
+  async launch({ name, release, cpus, memory, disk, userData, zone }: LaunchSpec): Promise<void> {
     const size = ['--cpus', String(cpus), '--memory', memory, '--disk', disk]
     const timeout = ['--timeout', String(limits.launch)]
-    const args = ['launch', release, '--name', name, ...size, ...timeout, '--cloud-init', '-']
+    const args = [
+      'launch',
+      release,
+      '--name',
+      name,
+      ...size,
+      ...(zone ? ['--zone', zone] : []),
+      ...timeout,
+      '--cloud-init',
+      '-',
+    ]
     await this.#runAndInvalidate(args, limits.launch + 60, userData)
   }
 
@@ -141,6 +167,7 @@ export class MultipassClient {
   }
 }
 
+const zonesSchema = z.record(z.string(), z.object({ available: z.boolean() }))
 const versionSchema = z.object({ multipass: z.string() })
 const parseTableVersion = (text: string): string | undefined => /^multipass\s+(\d\S*)/.exec(text)?.[1]
 function parseJsonVersion(text: string): string | undefined {

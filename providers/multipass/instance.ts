@@ -24,6 +24,7 @@ interface InstanceSpec {
   /** Network that the host's address must be in. */
   readonly network: string | undefined
   readonly client: MultipassClient
+  readonly chooseZone: () => Promise<string | undefined>
   /** Called when the instance was launched, not only started. */
   readonly onCreated?: () => void
   readonly emit: Emit
@@ -61,7 +62,9 @@ export function multipassInstance(spec: InstanceSpec): Resource<InstanceState, u
           login: readPublicKey(lab.loginKey),
           hostKey: { private: readPrivateKey(layout.hostKey), public: readPublicKey(layout.hostKey) },
         })
-      await ensureRunning(spec, name, () => client.launch({ name, release, cpus, memory, disk, userData: userData() }))
+      await ensureRunning(spec, name, async () =>
+        client.launch({ name, release, cpus, memory, disk, userData: userData(), zone: await spec.chooseZone() }),
+      )
       if (current.is === 'absent') spec.onCreated?.()
     },
   }

@@ -44,6 +44,27 @@ it('launches an instance with our key and host key, waits for its address, and c
   expect(statSync(join(labLayout(here.state).host('cp').folder, 'instance.json')).mode & 0o777).toBe(0o600)
 })
 
+it('keeps a lab in one zone, also after a lower one is enabled', async () => {
+  here.standIn.fakeState.disabledZones = ['zone1']
+  await convergePlan(provider().create())
+  here.standIn.fakeState.disabledZones = []
+  await convergePlan(provider({ cp: size, worker: size }).create())
+  expect(calls('launch').map(call => /--zone (\S+)/.exec(call)?.[1])).toEqual(['zone2', 'zone2'])
+})
+
+it('names no zone to a driver that has none', async () => {
+  here.standIn.fakeState.hasNoZones = true
+  await convergePlan(provider().create())
+  expect(calls('launch')).toEqual([expect.not.stringContaining('--zone')])
+})
+
+it('says how to enable the zone of an unavailable instance', async () => {
+  await convergePlan(provider().create())
+  Object.assign(here.standIn.fakeState.instances[instanceNameOf('cp')] ?? {}, { state: 'Unavailable', ipv4: [] })
+  const why = expect.stringContaining('multipass enable-zones zone1')
+  expect((await provider().find()).get('cp')).toEqual({ is: 'unknown', why })
+})
+
 it('predicts some answers of a missing instance, unless it has another release', () => {
   const containerd = ['cp', 'apt-packages', 'containerd.io'] as const
   expect(provider().pristine(...containerd)).toEqual({ is: 'absent' })

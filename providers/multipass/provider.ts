@@ -42,6 +42,8 @@ export function multipassProvider(context: ProviderContext, options: MultipassOp
   const names = hosts.map(({ name }) => name)
   const fresh = new Set<string>()
   const diskOf = new Map(hosts.map(({ name, disk }) => [name, disk]))
+  const chooseZone = () =>
+    client.chooseZone(everyHost(layout, names).flatMap(host => recordedName(layout.host(host)) ?? []))
 
   return {
     name: 'multipass',
@@ -78,7 +80,7 @@ export function multipassProvider(context: ProviderContext, options: MultipassOp
         hosts.map(({ name, memory, cpus, disk = defaults.disk }): [string, AnyResource[]] => {
           const spec = { lab: lab.name, host: name, stateFolder, release, memory, cpus, disk, network }
           const onCreated = () => fresh.add(name)
-          const instance = multipassInstance({ ...spec, onCreated, client, emit, signal, polling })
+          const instance = multipassInstance({ ...spec, onCreated, client, chooseZone, emit, signal, polling })
           return [name, [hostKey(name, layout.host(name)), instance]]
         }),
       ),

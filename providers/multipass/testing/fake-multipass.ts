@@ -8,11 +8,16 @@ export interface Guest {
   later?: { readonly state?: string; readonly ipv4?: readonly string[] }[]
   size?: { readonly cpus: number; readonly memory: number; readonly disk: number }
   userData?: string
+  /** Default: zone1. */
+  zone?: string
 }
 
 /** State that the stand-in keeps between calls. */
 export interface FakeMultipassState {
   version: string
+  disabledZones?: readonly string[]
+  /** As for a driver without zones. */
+  hasNoZones?: boolean
   readonly instances: Record<string, Guest>
   /** State of an instance after its start was reported as timed out. */
   start?: Partial<Guest>
@@ -27,11 +32,10 @@ export interface BackingHosts {
 }
 
 const launchPattern =
-  /^launch \S+ --name ([a-z0-9-]+) --cpus (\d+) --memory (\d+)G --disk (\d+)G --timeout \d+ --cloud-init -$/
+  /^launch \S+ --name ([a-z0-9-]+) --cpus (\d+) --memory (\d+)G --disk (\d+)G(?: --zone (zone[1-3]))? --timeout \d+ --cloud-init -$/
 const gibibyte = 2 ** 30
 
-/** Zones exist since 1.17. */
-const zone = { name: 'zone1', available: true }
+const zones = ['zone1', 'zone2', 'zone3']
 
 /**
  * A fake `multipass` 1.17 CLI, based on its source (canonical/multipass 9b0af2e): `src/client/cli/formatter` for JSON,
@@ -57,6 +61,7 @@ export class FakeMultipass {
       return succeedsWith({ multipass: version, multipassd: version })
     }
     if (text === 'list --format json') return succeedsWith({ list: this.#list() })
+    if (text === 'zones --format json') return this.#zones()
     if (text.startsWith('info --format json ')) return this.#info(rest.slice(2))
     if (launchPattern.test(text)) return this.#launch(text, stdin)
     const [, name = ''] = /^(?:start --timeout \d+|stop|recover|delete --purge) (\S+)$/.exec(text) ?? []
@@ -77,11 +82,35 @@ export class FakeMultipass {
     return succeedsWith('')
   }
 
+  #zones(): CallResult {
+    if (this.fakeState.hasNoZones) return failsWith('zones failed: Feature is not supported in this backend')
+    const describe = (name: string, index: number) => [
+      name,
+      { available: this.#isAvailable(name), subnet: `10.97.${index}.0/24` },
+    ]
+    return succeedsWith(Object.fromEntries(zones.map(describe)))
+  }
+
+  #isAvailable(zone: string): boolean {
+    return !this.fakeState.disabledZones?.includes(zone)
+  }
+
+  #zoneOf(instance: string) {
+    const name = this.fakeState.instances[instance]?.zone ?? 'zone1'
+    return this.fakeState.hasNoZones ? null : { name, available: this.#isAvailable(name) }
+  }
+
   #list() {
     return Object.entries(this.fakeState.instances).map(([name, guest]) => {
       const { state, ipv4 } = guest
       Object.assign(guest, guest.later?.shift())
-      return { name, state, ipv4, release: state === 'Running' ? 'Ubuntu 24.04 LTS' : 'Not Available', zone }
+      return {
+        name,
+        state,
+        ipv4,
+        release: state === 'Running' ? 'Ubuntu 24.04 LTS' : 'Not Available',
+        zone: this.#zoneOf(name),
+      }
     })
   }
 
@@ -91,7 +120,7 @@ export class FakeMultipass {
     const info = names.map(name => {
       const { state, ipv4, size } = this.fakeState.instances[name] as Guest
       const instance = {
-        zone,
+        zone: this.#zoneOf(name),
         state,
         image_hash: '7c5ca4ab6dff',
         image_release: '24.04 LTS',
@@ -110,7 +139,7 @@ export class FakeMultipass {
   }
 
   async #launch(text: string, userData: string): Promise<CallResult> {
-    const [, name = '', cpus, memory, disk] = launchPattern.exec(text) ?? []
+    const [, name = '', cpus, memory, disk, zone = 'zone1'] = launchPattern.exec(text) ?? []
     if (typeof parse(userData) !== 'object') throw new UnexpectedCall('multipass', [text], 'its user data is not a map')
     if (name in this.fakeState.instances) return failsWith(`launch failed: instance "${name}" already exists`)
     const { result, guest } = this.fakeState.launch ?? {}
@@ -121,9 +150,9 @@ export class FakeMultipass {
       memory: Number(memory) * gibibyte * 0.95,
       disk: Number(disk) * gibibyte * 0.96,
     }
-    this.fakeState.instances[name] = { state: 'Starting', ipv4: [], size, userData, ...guest }
+    this.fakeState.instances[name] = { state: 'Starting', ipv4: [], size, userData, zone, ...guest }
     if (guest === undefined) await this.#run(name, userData)
-    return result ?? succeedsWith(`Launched: ${name} in ${zone.name}\n`)
+    return result ?? succeedsWith(`Launched: ${name} in ${zone}\n`)
   }
 
   async #start(name: string, guest: Guest): Promise<CallResult> {
