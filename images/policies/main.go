@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
@@ -40,16 +41,22 @@ func run(node, metrics string) error {
 		return err
 	}
 	factory := informers.NewSharedInformerFactory(client, 0)
+	// The controller queues the packets of every address that a selected pod names. A pod in the host's network names
+	// its node's, and a pod that has ended names one that another pod may have by now.
+	pods := informers.NewSharedInformerFactoryWithOptions(client, 0,
+		informers.WithTweakListOptions(func(options *metav1.ListOptions) {
+			options.FieldSelector = "spec.hostNetwork=false,status.phase!=Succeeded,status.phase!=Failed"
+		}))
 	controller, err := networkpolicy.NewController(client,
-		factory.Networking().V1().NetworkPolicies(), factory.Core().V1().Namespaces(), factory.Core().V1().Pods(),
+		factory.Networking().V1().NetworkPolicies(), factory.Core().V1().Namespaces(), pods.Core().V1().Pods(),
 		// Alpha versions of policies for administrators, which the lab does not have.
 		nil, nil, nil, nil,
 		networkpolicy.Config{
 			NodeName: node,
 			QueueID:  100,
-			// While this program does not run, every connection is allowed. Otherwise its failure would cut off all pods
-			// that have a policy.
-			FailOpen: true,
+			// If this program is killed or falls behind, pods that have a policy get no new connections. The packets of
+			// other pods are never queued.
+			FailOpen: false,
 			// Debian 12's kernel confuses two DNS queries that a pod sends at the same time, if they are queued later.
 			NetfilterBug1766Fix: true,
 		})
@@ -60,6 +67,7 @@ func run(node, metrics string) error {
 	stop, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	defer cancel()
 	factory.Start(stop.Done())
+	pods.Start(stop.Done())
 	// Removes its rules at the end.
 	return controller.Run(stop)
 }
