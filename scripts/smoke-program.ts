@@ -83,6 +83,7 @@ function askToStart(scratch: ScratchInventory, price: string | undefined, option
       about: price === undefined || hasPriceLimit ? 'harmless' : 'money',
       text: price ?? `The test creates hosts with the provider ${provider}, at no cost.`,
       prompt: `Create the lab ${lab}, test it and remove it?`,
+      adviceForScripts: 'To accept the cost, set `mostPerHour` under `ec2` in the inventory, or give --yes.',
     },
     { message: 'No host was created', next: 'Answer yes, or give --yes.' },
   )

@@ -93,7 +93,6 @@ export function createRetryOffer(
     const question = { about: 'offer', text: problem, prompt, isYesByDefault: true } as const
     return confirm({ options, signal: deadline }, question).catch((error: unknown) => {
       if (signal.aborted || !deadline.aborted) throw error
-      process.stderr.write('no\n')
       return false
     })
   }

@@ -1,4 +1,8 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { expect, test } from 'vitest'
+import { sh } from '../../shell/sh.ts'
+import { needs } from '../../testing/needs.ts'
 import { typeAnswers } from '../testing/terminal.ts'
 import { confirm, requireConsent } from './consent.ts'
 
@@ -45,4 +49,13 @@ test('a refusal has the whole question, and the way on', async () => {
     exit: 64,
     failure: { cause: text, next: 'To go on, give --yes.' },
   })
+})
+
+test.runIf(needs('linux', 'script'))('a question reaches the terminal although stderr is redirected', async context => {
+  const program = `import { confirm } from '${new URL('./consent.ts', import.meta.url)}'
+process.exitCode = (await confirm({ options: {} }, { about: 'loss' })) ? 0 : 1`
+  const command = sh`${process.execPath} --input-type=module -e ${program} 2>/dev/null`
+  const terminal = spawn('script', ['-qec', `${command}`, '/dev/null'], { signal: context.signal })
+  terminal.stdout.on('data', chunk => String(chunk).includes('Continue?') && terminal.stdin.write('yes\n'))
+  expect(await once(terminal, 'exit')).toEqual([0, null])
 })

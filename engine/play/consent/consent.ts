@@ -86,7 +86,6 @@ export async function requireConsent(
   const isAccepted = await confirm(asker, question).catch((error: unknown) => {
     // A run reports an interrupt itself.
     if (asker.signal || !(error instanceof RunStopped)) throw error
-    process.stderr.write('\n')
     throw new AndamioError(failure, error.exit)
   })
   if (!isAccepted) throw usageError(failure)

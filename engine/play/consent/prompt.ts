@@ -1,6 +1,8 @@
 import { channel } from 'node:diagnostics_channel'
+import { openSync } from 'node:fs'
 import { createInterface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
+import { ReadStream, WriteStream } from 'node:tty'
 import { exitCode, usageError } from '../../errors.ts'
 import { wrap } from '../../report/text.ts'
 import { RunStopped } from '../ending/stop.ts'
@@ -11,20 +13,36 @@ const prompting = channel('andamio:prompt')
 /** Discards the echo of readline. */
 const nullStream = (): Writable => new Writable({ write: (_chunk, _encoding, done) => done() })
 
+let ownScreen: WriteStream | undefined
+
+/** Where a question appears. With `2>log`, the user would wait for a command that waits for an answer. */
+function findScreen(): WriteStream {
+  if (process.stderr.isTTY || !(process.stdin instanceof ReadStream)) return process.stderr
+  try {
+    ownScreen ??= new WriteStream(openSync('/dev/tty', 'w'))
+    return ownScreen
+  } catch {
+    // A process in a session of its own has no controlling terminal.
+    return process.stderr
+  }
+}
+
 /**
  * Reads one line from the terminal. Meanwhile the terminal sends no signals: Ctrl-C arrives as a key, and Ctrl-D ends
  * the input. Both are passed to the run as an interrupt. Throws `RunStopped`, exit 130.
  */
 export async function promptFor(question: string, { echo }: { echo: boolean }, signal: AbortSignal): Promise<string> {
   prompting.publish(true)
-  const output = echo ? process.stderr : nullStream()
+  const screen = findScreen()
+  const output = echo ? screen : nullStream()
   const terminal = createInterface({ input: process.stdin, output, terminal: true })
   // Print the question only after readline has the terminal; an earlier Ctrl-D would be lost.
-  if (!echo) process.stderr.write(question)
+  if (!echo) screen.write(question)
   let answered = false
   try {
     const closed = new Promise<never>((_, reject) => {
       terminal.once('close', () => {
+        if (!answered) output.write('\n')
         if (!answered && !signal.aborted) process.emit('SIGINT')
         reject(new RunStopped(exitCode.interrupted))
       })
@@ -54,7 +72,7 @@ export async function promptUser(question: string, signal: AbortSignal): Promise
       next: 'Give --yes.',
     })
   }
-  const { isTTY, columns } = process.stderr
+  const { isTTY, columns } = findScreen()
   return promptFor(isTTY ? wrapQuestion(question, columns || 80) : question, { echo: true }, signal)
 }
 

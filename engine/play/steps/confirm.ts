@@ -3,7 +3,6 @@ import { type AndamioError, usageError } from '../../errors.ts'
 import { labelLab } from '../../report/text.ts'
 import { sh } from '../../shell/sh.ts'
 import { confirm, decide, requireConsent } from '../consent/consent.ts'
-import { isYes, promptUser } from '../consent/prompt.ts'
 import { hasHosts } from '../context.ts'
 import { defineStep, type Step } from '../plays/step.ts'
 import { defineFact } from '../roles/fact.ts'
@@ -59,10 +58,6 @@ export function promptForLabName(run: Run, consequence: string, outcome: string)
     { message: `The lab's name is ${name}; ${outcome}`, next: 'Run again and type it, or give --yes.' },
   )
 }
-
-/** Asks a yes/no question and returns whether the answer is yes. Throws as `promptUser` does. */
-export const promptYesNo = async (question: string, signal: AbortSignal): Promise<boolean> =>
-  isYes(await promptUser(question, signal))
 
 const hostsStay = (provider: string): AndamioError =>
   usageError({
