@@ -157,6 +157,7 @@ async function readKey(path: string, passphrase?: Secret): Promise<KeyFile> {
     const why = (error as NodeJS.ErrnoException).code === 'ENOENT' ? 'no such file' : String(error)
     return withPublicKey({ path, why }, await readPubFile())
   }
+  if (content.includes('PRIVATE KEY', 0, 'utf16le')) return { path, why: 'it is saved as UTF-16; save it as UTF-8' }
   if (content.includes('BEGIN ENCRYPTED PRIVATE KEY') && !passphrase)
     return withPublicKey({ path, isLocked: true }, await readPubFile())
   if (isSecurityKey(extractPublicKey(content))) return { path, why: 'a security key (FIDO), which is not supported' }

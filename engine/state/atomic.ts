@@ -100,9 +100,12 @@ interface JsonFile<T> {
 }
 
 /** Reads JSON that andamio has written; undefined if the file does not exist. Throws `file-damaged`. */
-export function readJson<T>(file: string, { schema, next }: JsonFile<T> = {}): T | undefined {
+export function readJson<T>(file: string, format: JsonFile<T> = {}): T | undefined {
   const text = readStored(file)
-  if (text === undefined) return undefined
+  return text === undefined ? undefined : parseJson(text, file, format)
+}
+
+function parseJson<T>(text: string, file: string, { schema, next }: JsonFile<T>): T {
   try {
     return schema ? schema.parse(JSON.parse(text)) : (JSON.parse(text) as T)
   } catch {
@@ -110,6 +113,9 @@ export function readJson<T>(file: string, { schema, next }: JsonFile<T> = {}): T
     throw fileDamaged(file, next)
   }
 }
+
+/** Like `readJson`, for a file that must exist. */
+export const readRequiredJson = <T>(file: string): T => parseJson(readFileSync(file, 'utf8'), file, {})
 
 /** Like `readJson`, for a record that andamio can make again or do without: a damaged one counts as missing. */
 export function readJsonIfIntact<T>(file: string, schema?: JsonFile<T>['schema']): T | undefined {

@@ -63,6 +63,12 @@ describe('a text file', () => {
     expect(toText(Buffer.from('\uFFFD'), 'a.conf')).toBe('\uFFFD')
   })
 
+  it('may have Latin-1 in the comments of JavaScript, but not in its strings', () => {
+    const read = (source: string) => toText(Buffer.from(source, 'latin1'), 'role.mjs', { isJavaScript: true })
+    expect(read('/* für\n * für */\na() // für\n')).toContain('a()')
+    expect(() => read("a('http://für # b')\n")).toThrow('not UTF-8')
+  })
+
   it('gives an empty hint if it is missing, a folder or a device', () => {
     const folder = writeFolder({ a: '\uFEFFone\r\n' })
     expect([join(folder, 'a'), join(folder, 'b'), folder, '/dev/zero'].map(peekText)).toEqual(['one\n', '', '', ''])

@@ -8,13 +8,18 @@ import { usageError } from '../errors.ts'
 interface TextFormat {
   /** Text after a `#` is a comment, whose encoding does not matter. */
   readonly hasComments?: boolean
+  /** The same for the comments of JavaScript. */
+  readonly isJavaScript?: boolean
 }
+
+const hashComment = /(^|\s)#.*/s
+const javaScriptComment = /(^|\s)\/[/*].*|^\s*\*.*/s
 
 /** Reads UTF-8, or UTF-16 with a byte order mark. Lines end with LF. Throws `file-encoding`. */
 export const readText = (path: string, format?: TextFormat): string => toText(readFileSync(path), path, format)
 
 /** Like `readText`, for a file that has been read. The error never quotes it, because it may be secret. */
-export function toText(bytes: Uint8Array, file: string, { hasComments }: TextFormat = {}): string {
+export function toText(bytes: Uint8Array, file: string, { hasComments, isJavaScript }: TextFormat = {}): string {
   const invalid = (message: string, cause: string, place = file) =>
     usageError({ code: 'file-encoding', message, place, cause, next: `Save ${file} as UTF-8.` })
   const text = unifyLines(decodeText(bytes))
@@ -25,7 +30,8 @@ export function toText(bytes: Uint8Array, file: string, { hasComments }: TextFor
       "PowerShell's `>>` appends UTF-16 to any file",
     )
   if (isUtf8(bytes)) return text
-  const lines = text.split('\n').map(line => (hasComments ? line.replace(/(^|\s)#.*/s, '') : line))
+  const comment = isJavaScript ? javaScriptComment : hasComments && hashComment
+  const lines = text.split('\n').map(line => (comment ? line.replace(comment, '') : line))
   const number = lines.findIndex(line => line.includes('\uFFFD')) + 1
   if (number === 0) return text
   throw invalid(

@@ -1,9 +1,10 @@
 /** The CRDs of Gateway API's standard channel. They are another project's source, so they are fetched by checksum. */
-import { readFile, writeFile } from 'node:fs/promises'
+import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { AndamioError } from '../../../engine/errors.ts'
 import { defineFact } from '../../../engine/play/roles/fact.ts'
 import type { Late } from '../../../engine/resource/late.ts'
+import { readRequiredJson, writeFileAtomically } from '../../../engine/state/atomic.ts'
 import { gatewayGroup } from '../../api/kinds.ts'
 import type { AnyObject } from '../../api/objects.ts'
 import type { Document } from '../catalog.ts'
@@ -74,7 +75,7 @@ export async function saveCrds(yaml: string, origin: string, folder: string): Pr
       cause: `Their checksum is ${sha256Of(json)}, not ${gatewayApi.sha256}.`,
       next: 'A proxy or a login page may have replaced it. Try another network.',
     })
-  await writeFile(crdsFileIn(folder), json)
+  writeFileAtomically(crdsFileIn(folder), json, 0o644)
 }
 
 /** For a lab without the mirror. Returns the path of the cached CRD file. */
@@ -84,4 +85,4 @@ export const downloadCrds = (url = releaseUrl): Promise<string> =>
     return crdsFileIn(scratch)
   })
 
-export const readCrds = async (file: string): Promise<readonly AnyObject[]> => JSON.parse(await readFile(file, 'utf8'))
+export const readCrds = async (file: string): Promise<readonly AnyObject[]> => readRequiredJson(file)
