@@ -26,7 +26,7 @@ import { nfsServer } from '../../../roles/nfs-server/role.ts'
 import { planBuilds } from './builds.ts'
 import { isDockerfile } from './dockerfile-matching.ts'
 import { formatDeployment, formatPath } from './entry-yaml.ts'
-import { planFilledClaims } from './filled-claims.ts'
+import { listSyncedFiles, planFilledClaims } from './filled-claims.ts'
 import { adaptGateways, needsLabGateway } from './gateway-adaptation.ts'
 import { withImageSettings } from './image-settings.ts'
 import { type Deployment, findDeployments } from './manifest-search.ts'
@@ -137,7 +137,12 @@ export async function readApps(
       prebuild,
       objectNames,
       assumesGatewayApi,
-      listFiles: () => listWith([...listManifestFiles(entry), ...Object.values(builds).flatMap(listInputs)]),
+      listFiles: () =>
+        listWith([
+          ...listManifestFiles(entry),
+          ...Object.values(builds).flatMap(listInputs),
+          ...listSyncedFiles(app.filledFolders),
+        ]),
       listDefiningFiles: () =>
         listWith([
           ...listManifestFiles({ ...entry, folder: undefined }),

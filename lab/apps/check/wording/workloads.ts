@@ -117,8 +117,4 @@ export const workloadWordings = {
     `${id} runs ${replicas} database servers on the files of one claim, which can corrupt them`,
     'Write `replicas: 1` and `strategy: { type: Recreate }`.',
   ],
-  'database-surge': id => [
-    `${id} starts a second database server on the same files during an update, which can hang or corrupt them`,
-    'Write `strategy: { type: Recreate }` under `spec`.',
-  ],
 } satisfies Table

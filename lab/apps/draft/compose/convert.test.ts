@@ -262,25 +262,31 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
     expect(Object.keys(specs).filter(name => name.startsWith('Job'))).toEqual(['Job seed'])
   })
 
-  test('a writable folder without code fills a claim, and stays out of the image', async () => {
-    const { objects, files, podOf } = await convert(
+  test("what a service may write to is a claim, except a build's own source and the files of a web server", async () => {
+    const folders = ['./config:/config', './html:/var/www/html', './new:/srv/new', './files:/files:ro', '.:/project']
+    const { objects, files, podOf, containerOf } = await convert(
       {
-        web: {
-          image: 'nginx',
-          volumes: ['./customers:/srv/lists', './site:/srv/site', './new:/srv/new', './files:/files:ro'],
-        },
-        api: { build: '.', restart: 'always', volumes: ['./files:/app/files'] },
+        hub: { image: 'example/hub', volumes: [...folders, './db.json:/db.json', '/srv/state', '/opt/world:/world'] },
+        api: { build: '.', restart: 'always', volumes: ['./files:/app/files', './src:/app/src', '/app/src/dist'] },
+        web: { image: 'nginx', volumes: ['./site:/usr/share/nginx/html'] },
       },
-      { 'customers/a/list.csv': '', 'site/index.html': '', 'files/a.html': '', Dockerfile: 'FROM python\nCOPY . /app' },
+      {
+        ...{ 'config/a.yaml': '', 'html/index.php': '', 'files/a.html': '', 'db.json': '', 'src/a.py': '' },
+        ...{ 'site/css/a.css': '', Dockerfile: 'FROM python\nCOPY . /app' },
+      },
     )
-    const claims = objects.filter(({ kind }) => kind === 'PersistentVolumeClaim').map(({ metadata }) => metadata)
-    expect(claims).toEqual([
-      { name: 'files', annotations: { 'andamio.dev/fill-from': 'files' } },
-      { name: 'customers', annotations: { 'andamio.dev/fill-from': 'customers' } },
-      { name: 'new' },
+    const claims = objects.filter(({ kind }) => kind === 'PersistentVolumeClaim')
+    expect(claims.map(({ metadata }) => metadata.annotations?.['andamio.dev/fill-from'])).toEqual([
+      ...['files', 'config', 'html', 'new', '.', 'db.json'],
+      ...[undefined, undefined],
     ])
+    expect(containerOf('hub').volumeMounts).toHaveLength(8)
+    expect(containerOf('hub').volumeMounts?.[5]).toMatchObject({ mountPath: '/db.json', subPath: 'db.json' })
+    expect(podOf('hub').initContainers).toMatchObject([{ volumeMounts: [{ name: 'state' }] }])
     expect(podOf('api').volumes).toMatchObject([{ persistentVolumeClaim: { claimName: 'files' } }])
-    expect(files.get('web.Dockerfile')).toBe('FROM nginx\nCOPY ["site","/srv/site"]\n')
+    expect([...files].filter(([name]) => name.endsWith('Dockerfile'))).toEqual([
+      ['web.Dockerfile', 'FROM nginx\nCOPY ["site","/usr/share/nginx/html"]\n'],
+    ])
   })
 
   test('the waits need only an image that the mirror makes', async () => {
@@ -293,13 +299,13 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
     expect(bases.map(({ reference }) => findMirrorBaseImage(reference)?.kind)).toEqual(['debian'])
   })
 
-  test('mounted code goes into an image that lacks it, and a volume gets the files of a built image', async () => {
+  test('read-only code goes into an image that lacks it, and a volume gets the files of a built image', async () => {
     const { files, images, podOf, root } = await convert(
       {
-        api: { image: 'node:24', volumes: ['./src:/app'] },
-        site: { build: 'php', volumes: ['./src:/var/www/html', 'cache:/opt/cache'] },
+        api: { image: 'node:24', volumes: ['./src:/app:ro'] },
+        site: { build: 'php', volumes: ['./src:/var/www/html:ro', 'cache:/opt/cache'] },
       },
-      { 'src/index': 'a', 'php/Dockerfile': 'FROM php\n' },
+      { 'src/lib/index': 'a', 'php/Dockerfile': 'FROM php\n' },
       { volumes: { cache: null } },
     )
     expect(files.get('api.Dockerfile')).toBe('FROM node:24\nCOPY ["src","/app"]\n')

@@ -93,8 +93,8 @@ export function convertCompose(written: ComposeProject, root: string): Conversio
         return name
       },
       addClaim(source, { isFilled = false } = {}) {
-        const name = claimNames.nameFor(source, isAbsolute(source) ? relative(root, source) : source)
-        const annotations = { [fillAnnotation]: relative(root, source).replaceAll(sep, '/') }
+        const name = claimNames.nameFor(source, isAbsolute(source) ? relative(root, source) || basename(root) : source)
+        const annotations = { [fillAnnotation]: relative(root, source).replaceAll(sep, '/') || '.' }
         const object = define('v1', 'PersistentVolumeClaim', name, claimSpec)
         claims.set(name, isFilled ? { ...object, metadata: { name, annotations } } : object)
         return name
