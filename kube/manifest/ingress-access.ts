@@ -4,7 +4,7 @@ import type { AnyObject } from '../api/objects.ts'
 import { stringsAt, valuesAt } from './references.ts'
 
 /** No controller has this class. Unlike a refusal of the app, it also closes a route that is open already. */
-const withheldClass = 'not-served'
+export const withheldClass = 'not-served'
 const reasonAnnotation = 'andamio.dev/not-served'
 
 /** The cause and the fix, if the lab does not serve this Ingress. */
@@ -16,9 +16,14 @@ const exposure = 'it would expose what'
 export const isWithheldForAnother = (ingress: AnyObject): boolean =>
   findWithheldReason(ingress)?.startsWith(exposure) ?? false
 
+/** Of Kong, APISIX, NGINX Inc., Skipper and Pomerium. Their authors choose the names, so any of them may be a login. */
+const plugins =
+  /konghq\.com\/plugins$|^plugins\.konghq\.com$|\/plugin-config-name$|^nginx\.org\/policies$|\/skipper-filter$|pomerium\.io\/(policy|allowed_\w+|allow_any_authenticated_user)$/
 /** The annotations of ingress-nginx, NGINX Inc., HAProxy and AWS's load balancer that turn clients away. */
-const authentication = /\/(auth-(type|secret|url|snippet|tls-secret|tls-match-cn)|basic-auth-secret|jwt-key)$/
-const addressRule = /\/((white|black|allow|deny)-?list(-source-range)?|inbound-cidrs)$/
+const login =
+  /\/(auth-(type|secret|url|uri|snippet|tls-secret|tls-match-cn)|basic-auth-secret|jwt-key|oauth|mutual-authentication)$/
+const authentication = new RegExp(`${login.source}|${plugins.source}`)
+const addressRule = /\/((white|black|block|allow|deny)-?list(-source-range)?|inbound-cidrs)$/
 const restrictingDirective =
   /(^|[;{}\n])\s*(deny|auth_\w+|internal|limit_except|ssl_verify_client|secure_link|access_by_lua\w*|return\s+4\d\d)\b/
 const snippet = /snippets?$/
@@ -38,6 +43,10 @@ export const listAccessRules = ({ metadata }: AnyObject): readonly string[] =>
     )
     .map(([key]) => key)
 
+/** Kong also applies the plugins of the Service behind an Ingress. */
+export const listPlugins = (service: AnyObject): readonly string[] =>
+  listAccessRules(service).filter(key => plugins.test(key))
+
 const rewriteTargetOf = ({ metadata }: AnyObject): string =>
   metadata.annotations?.['nginx.ingress.kubernetes.io/rewrite-target'] ?? ''
 
@@ -53,7 +62,7 @@ export function findExposureOnOldTraefik(ingress: AnyObject): string | undefined
   return `the lab has Traefik 3.7.1, whose known vulnerabilities let clients bypass its ${hasLogin ? 'authentication' : 'rewrite-target'}. Run up with access to github.com, and without images.buildLocally or ANDAMIO_DOWNLOADS=off, to get a patched Traefik`
 }
 
-const backendsOf = (ingress: AnyObject): readonly string[] =>
+export const backendsOf = (ingress: AnyObject): readonly string[] =>
   stringsAt(ingress, 'spec.defaultBackend.service.name', 'spec.rules.http.paths.backend.service.name')
 
 /** The empty name stands for every host. */

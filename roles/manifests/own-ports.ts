@@ -1,6 +1,6 @@
 /**
  * Lets an app's LoadBalancer answer at its own port on a node's address, as on k3s. Clients outside the nodes' network
- * cannot reach an address of MetalLB, which refuses to assign that of a node.
+ * cannot reach an address of MetalLB, whose pool leaves out those of the nodes.
  */
 import type { RoleView } from '../../engine/play/roles/role.ts'
 import { apiPort, controlPlaneGroup, proxyPort } from '../../kube/api/cluster.ts'
@@ -10,7 +10,7 @@ import type { AnyObject, Service } from '../../kube/api/objects.ts'
 import type { Document } from '../../kube/manifest/catalog.ts'
 import { withField } from '../../kube/manifest/normalize.ts'
 import { fieldAt, type ParsedObject } from '../../kube/manifest/read/parsed.ts'
-import { podSpecOf, valuesAt } from '../../kube/manifest/references.ts'
+import { podSpecOf, stringsAt, valuesAt } from '../../kube/manifest/references.ts'
 import { type Replacements, withAddresses } from '../../kube/manifest/replacements.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import type { UsedSystem } from '../../kube/systems/system.ts'
@@ -43,12 +43,20 @@ function listUsedPorts(view: RoleView, node: string, systems: readonly UsedSyste
 
 type Ports = NonNullable<Service['spec']['ports']>
 
+/** Kubernetes does not apply them to an external IP, so everybody would get in there. */
+function hasSourceRanges(service: AnyObject): boolean {
+  const annotated = service.metadata.annotations?.['service.beta.kubernetes.io/load-balancer-source-ranges']
+  const ranges = [...stringsAt(service, 'spec.loadBalancerSourceRanges'), ...(annotated ? annotated.split(',') : [])]
+  return ranges.length > 0 && !ranges.some(range => range.trim() === '0.0.0.0/0')
+}
+
 /** With `externalTrafficPolicy: Local`, a node without a pod of the Service would drop the requests. */
 const canAnswerOnNode = (object: AnyObject): boolean =>
   kindOf(object) === 'Service' &&
   fieldAt(object, ['spec', 'type']) === 'LoadBalancer' &&
   fieldAt(object, ['spec', 'externalTrafficPolicy']) !== 'Local' &&
-  valuesAt(object, 'spec.externalIPs').length === 0
+  valuesAt(object, 'spec.externalIPs').length === 0 &&
+  !hasSourceRanges(object)
 
 /** The Services that answer on the first control plane, with their ports. Of two with one port, the first gets it. */
 export function assignOwnPorts(view: RoleView, systems: readonly UsedSystem[]): ReadonlyMap<ParsedObject, Ports> {

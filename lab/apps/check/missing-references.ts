@@ -6,6 +6,7 @@ import { builtInKind } from '../../../kube/api/kinds.ts'
 import { type AnyObject, keyOf, type ObjectRef, showRef } from '../../../kube/api/objects.ts'
 import { normalizeImageName } from '../../../kube/images/dockerfile.ts'
 import { type Catalog, type Declared, indexBy } from '../../../kube/manifest/catalog.ts'
+import { findWithheldReason } from '../../../kube/manifest/ingress-access.ts'
 import { appliedKeys, holdsData, isClusterDefault, isManagedByLab } from '../../../kube/manifest/ownership.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import {
@@ -45,6 +46,7 @@ export function findUnresolved(
     [...listReferences(declared.object), ...listHostReferences(declared.object, catalog)]
       .filter(({ dependence, holder }) => dependence !== 'prefers' && fieldAt(holder.value, ['optional']) !== true)
       .filter(({ path }) => !(path.includes('imagePullSecrets') && needsNoPullSecret(declared)))
+      .filter(({ ref }) => !(ref.kind === 'IngressClass' && findWithheldReason(declared.object)))
       .map((reference): Use => ({ ...reference, declared })),
   )
   const isCreatedLater = predictCreated(catalog)

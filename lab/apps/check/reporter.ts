@@ -134,6 +134,14 @@ const confirmOvercommit = (run: Run, shortage: Failure): Promise<void> =>
 
 const step = (title: string, perform: Step['perform']): Step => defineStep({ title, perform })
 
+/** For findings that depend on what earlier steps of the run have chosen. */
+export const reportLate = (title: string, find: (run: Run) => readonly Finding[]): Step =>
+  step(title, async run => {
+    const findings = find(run)
+    report(run, findings)
+    refuseFatal(run, findings)
+  })
+
 /**
  * Returns two steps. `first` checks a new lab before the mirror is built, and fails on invalid objects or too small
  * hosts. An existing lab may have another version or larger hosts, so it only gets warnings; findings that depend on

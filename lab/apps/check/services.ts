@@ -4,6 +4,7 @@ import { errorIf } from '../../../engine/errors.ts'
 import { kindOf } from '../../../kube/api/kinds.ts'
 import { type AnyObject, groupOf, keyOf, type ObjectRef } from '../../../kube/api/objects.ts'
 import { type Catalog, type Declared, indexBy } from '../../../kube/manifest/catalog.ts'
+import { findWithheldReason } from '../../../kube/manifest/ingress-access.ts'
 import { ownerLabel } from '../../../kube/manifest/ownership.ts'
 import { fieldAt, type Mapping } from '../../../kube/manifest/read/parsed.ts'
 import {
@@ -261,5 +262,17 @@ export const findBrokenRewrites = (objects: readonly Declared[]): readonly Findi
       path: ['metadata', 'annotations', rewriteTarget],
       cause: { kind: 'broken-rewrite', prefix },
       severity: 'warning',
+    }
+  })
+
+export const findWithheldIngresses = (objects: readonly Declared[]): readonly Finding[] =>
+  objects.flatMap(declared => {
+    const reason = findWithheldReason(declared.object)
+    if (!reason) return []
+    return {
+      declared,
+      path: ['metadata', 'annotations'],
+      cause: { kind: 'withheld-ingress', reason },
+      severity: 'error',
     }
   })

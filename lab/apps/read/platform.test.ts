@@ -88,6 +88,9 @@ describe('an Ingress', () => {
     ['not-served', { 'denylist-source-range': '10.0.0.0/8' }],
     ['not-served', { 'server-snippet': 'location /admin { deny all; }' }],
     ['not-served', { 'configuration-snippet': 'if ($http_x != "1") {\n  return 403;\n}' }],
+    ['not-served', { 'konghq.com/plugins': 'key-auth' }],
+    ['not-served', { 'k8s.apisix.apache.org/blocklist-source-range': '10.0.0.0/8' }],
+    ['traefik', { 'konghq.com/strip-path': 'true' }],
     ['not-served', { 'nginx.org/basic-auth-secret': 'logins' }],
     ['not-served', { 'alb.ingress.kubernetes.io/auth-type': 'oidc' }],
   ])('gets the class %s for %j', async (name, annotations) => {
@@ -104,8 +107,14 @@ describe('an Ingress', () => {
 
   test('is not served if its entry turns off the annotations for its login', async () => {
     const lab = { ...patched, entry: { ingress: 'traefik' } } as const
-    const { warnings } = await plan([annotated(ingress('web'), login)], lab)
-    expect(warnings).toEqual([expect.stringMatching(/^Ingress web is not served: Traefik cannot enforce .*auth-type/)])
+    const { find } = await plan([annotated(ingress('web'), login)], lab)
+    expect(findWithheldReason(find('web'))).toMatch(/^Traefik cannot enforce .*auth-type/)
+  })
+
+  test('is not served if its Service has a plugin of Kong', async () => {
+    const service = annotated(objectOf('v1', 'Service', 'web'), { 'konghq.com/plugins': 'key-auth' })
+    const { find } = await plan([withMetadata(ingress('web'), { name: 'entry' }), service], patched)
+    expect(findWithheldReason(find('entry'))).toContain("Service web's konghq.com/plugins")
   })
 
   test('with a login is not served by the old Traefik, and neither is another way to its pages', async () => {
@@ -145,11 +154,12 @@ describe('a LoadBalancer', () => {
     expect(['server', 'late', 'web'].map(name => nodePortsOf(find(name)))).toEqual([[32001], [], []])
   })
 
-  test("answers on the control plane's address, unless its port is in use there", async () => {
+  test("answers on the control plane's address, unless its port is in use there or it has source ranges", async () => {
+    const closed = balancer('closed', 9001, { loadBalancerSourceRanges: ['192.0.2.7/32'] })
     const local = balancer('local', 9000, { externalTrafficPolicy: 'Local' })
-    const objects = [balancer('web', 8080), balancer('second', 8080), balancer('git', 22), local]
+    const objects = [balancer('web', 8080), balancer('second', 8080), balancer('git', 22), local, closed]
     const { find } = await plan(objects)
     const addresses = objects.map(({ metadata }) => stringsAt(find(metadata.name), 'spec.externalIPs'))
-    expect(addresses).toEqual([['10.55.0.11'], [], [], []])
+    expect(addresses).toEqual([['10.55.0.11'], [], [], [], []])
   })
 })

@@ -14,12 +14,17 @@ import {
   listDefaultClasses,
   usualClass,
 } from '../../../kube/manifest/claim-classes.ts'
-import { findWithheldReason, listAccessRules, withholdIngresses } from '../../../kube/manifest/ingress-access.ts'
-import { writtenClassAnnotation } from '../../../kube/manifest/normalize.ts'
+import { backendsOf, listAccessRules, listPlugins, withholdIngresses } from '../../../kube/manifest/ingress-access.ts'
+import { withField, writtenClassAnnotation } from '../../../kube/manifest/normalize.ts'
 import { fieldAt, isMapping } from '../../../kube/manifest/read/parsed.ts'
 import { podSpecOf, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { containersIn, keyFor } from '../../../kube/systems/images.ts'
-import { isNginxAnnotation, isSupportedAnnotation, listNginxClasses } from '../../../systems/ingress/nginx.ts'
+import {
+  impliedAnnotations,
+  isNginxAnnotation,
+  isSupportedAnnotation,
+  listNginxClasses,
+} from '../../../systems/ingress/nginx.ts'
 import type { Warning } from '../warnings.ts'
 import type { Findings } from './project.ts'
 import { capacityOf, satisfies } from './storage-kinds.ts'
@@ -187,19 +192,18 @@ function adaptIngresses(ingresses: readonly AnyObject[], lab: PlatformContext, f
     const ignored = listAccessRules(ingress).filter(
       key => !(isForNginx(ingress, lab.ingress) && isSupportedAnnotation(key)),
     )
-    if (ignored.length === 0) return undefined
-    return `Traefik cannot enforce its ${ignored.join(', ')}. Add its ingress controller as an app, or remove that annotation to serve it without the rule`
+    const ofServices = lab.objects
+      .filter(({ kind, metadata }) => kind === 'Service' && metadata.namespace === ingress.metadata.namespace)
+      .filter(({ metadata }) => backendsOf(ingress).includes(metadata.name))
+      .flatMap(service => listPlugins(service).map(key => `${describe(service)}'s ${key}`))
+    if (ignored.length + ofServices.length === 0) return undefined
+    return `Traefik cannot enforce ${[...ignored.map(key => `its ${key}`), ...ofServices].join(', ')}. Add its ingress controller as an app, or remove that annotation to serve it without the rule`
   })
   for (const ingress of ingresses) {
     const closed = withheld.get(ingress)
-    if (closed) {
-      Object.assign(ingress, closed)
-      findings.warnings.push({
-        kind: 'withheld-ingress',
-        ingress: describe(ingress),
-        reason: findWithheldReason(ingress) ?? '',
-      })
-    } else adaptIngress(ingress, lab, findings)
+    if (closed)
+      Object.assign(ingress, withField(closed, ['metadata', 'annotations', writtenClassAnnotation], classOf(ingress)))
+    else adaptIngress(ingress, lab, findings)
     const { annotations = {} } = ingress.metadata
     if (annotations[classAnnotation] !== classOf(ingress)) Reflect.deleteProperty(annotations, classAnnotation)
   }
@@ -220,6 +224,7 @@ function adaptIngress(ingress: AnyObject, lab: PlatformContext, { notes, warning
   )
   // With a snippet annotation, Traefik's nginx provider would reject the whole Ingress.
   if (isNginx) for (const key of ignored) Reflect.deleteProperty(annotations, key)
+  if (isNginx) Object.assign(annotations, impliedAnnotations(annotations))
   if (ignored.length > 0)
     warnings.push({ kind: 'ignored-annotations', ingress: describe(ingress), annotations: ignored })
   else if (!isNginx && !lab.ingress && name !== 'traefik' && listAt(ingress.spec, 'tls').length === 0)

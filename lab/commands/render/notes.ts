@@ -194,7 +194,7 @@ function describeObject({ id, object, generated = [] }: Declared): readonly stri
   const fields = generated.map(({ path }) => path.join('.')).filter(path => !path.includes('metadata.'))
   return [
     folder ? `${id} starts empty; up fills it from ${folder}` : [],
-    reason ? `${id} has a class that nothing serves, because ${reason}` : [],
+    reason ? `${id} is not served in this lab, because ${reason}` : [],
     fields.length > 0 ? `${id} has newly generated values, where up keeps the first: ${fields.join(', ')}` : [],
   ].flat()
 }

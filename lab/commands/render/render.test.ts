@@ -145,12 +145,18 @@ test("has none of andamio's marks or volumes, and says what another cluster lack
   `)
 })
 
-test.each([undefined, 'nginx'])('an Ingress and a claim keep the class %s', async name => {
+test.each([
+  [undefined, undefined],
+  ['nginx', undefined],
+  ['alb', undefined],
+  ['kong', { 'konghq.com/plugins': 'key-auth' }],
+  [undefined, { 'konghq.com/plugins': 'key-auth' }],
+])('an Ingress and a claim keep the class %s, with %j', async (name, annotations) => {
   const defaultBackend = { service: { name: 'broker', port: { number: 32002 } } }
   const ingress = manifest(
     'Ingress',
     'web',
-    { spec: { ingressClassName: name, defaultBackend } },
+    { metadata: { name: 'web', annotations }, spec: { ingressClassName: name, defaultBackend } },
     'networking.k8s.io/v1',
   )
   const source = service + ingress + claim({ name: 'files' }, { storageClassName: name && 'standard' })

@@ -5,6 +5,7 @@ import { Late } from '../../../engine/resource/late.ts'
 import { kindOf } from '../../../kube/api/kinds.ts'
 import { type AnyObject, keyOf, type ObjectRef, refOf } from '../../../kube/api/objects.ts'
 import { Catalog, type ClusterIps, type Declared, type Document } from '../../../kube/manifest/catalog.ts'
+import { withheldClass } from '../../../kube/manifest/ingress-access.ts'
 import { withField, writtenClassAnnotation } from '../../../kube/manifest/normalize.ts'
 import { hasSuppliedValues } from '../../../kube/manifest/ownership.ts'
 import { assertNoMistakes, fieldAt } from '../../../kube/manifest/read/parsed.ts'
@@ -114,10 +115,13 @@ function makePortable(written: AnyObject, { ref, bundle }: Declared, clusterIps:
   // Other objects contain this address, so the Service must get it again wherever it is created.
   const clusterIp = clusterIps.get(keyOf(ref))
   if (clusterIp) object = withField(object, ['spec', 'clusterIP'], clusterIp)
-  // Traefik is only this lab's default, and another cluster has its own.
-  const hasDefaultClass = written.metadata.annotations?.[writtenClassAnnotation] === ''
-  if (hasDefaultClass && fieldAt(written, ['spec', 'ingressClassName']) === 'traefik')
-    object = withField(object, ['spec', 'ingressClassName'], undefined)
+  // These classes are only this lab's, and another cluster has its own.
+  const writtenClass = written.metadata.annotations?.[writtenClassAnnotation]
+  if (
+    writtenClass !== undefined &&
+    ['traefik', withheldClass].includes(stringsAt(written, 'spec.ingressClassName').join())
+  )
+    object = withField(object, ['spec', 'ingressClassName'], writtenClass || undefined)
   if (fillSourceOf(written))
     for (const field of ['volumeName', 'storageClassName']) object = withField(object, ['spec', field], undefined)
   return object

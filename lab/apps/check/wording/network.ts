@@ -102,6 +102,10 @@ const effects = {
 }
 
 export const networkWordings = {
+  'withheld-ingress': (id, { reason }: Texts<'reason'>) => {
+    const [cause, fix = 'Correct that one first'] = reason.split(/\. (.*)/s)
+    return [`${id} is not served: ${cause}`, `${fix}.`]
+  },
   'early-hook': (id, { service }: Texts<'service'>) => [
     `${id} is a pre-install hook, so it runs before ${service} exists`,
     'If the hook connects to that Service, it never completes: write `helm.sh/hook: post-install`.',
