@@ -57,8 +57,7 @@ test.each([
     'all.yaml': textOf([hub, service('hub', 32002), server, service('server', 32001)]),
   })
   expect(entry.broker).toBe(broker)
-  const plan = async (named?: string | false) =>
-    JSON.stringify((await up({ entry: { ...entry, broker: named } })).events)
+  const plan = async (named?: string | false) => JSON.stringify(await up({ entry: { ...entry, broker: named } }))
   const plans = [await plan(), await plan('hub'), await plan(false), await plan('other')]
   expect(plans.map(text => text.includes('takes Deployment hub for a broker'))).toEqual([
     Boolean(broker),

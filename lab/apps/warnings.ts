@@ -7,16 +7,9 @@ type Lists<Name extends string> = Readonly<Record<Name, readonly string[]>>
 export interface WarningFacts {
   /** From the reader of manifests, which systems share. */
   'manifest-note': Texts<'place' | 'message'>
+  'misnamed-file': Texts<'message' | 'next'>
   'env-line-without-value': Texts<'place'>
   'env-unset': Texts<'place' | 'variable'>
-  'unmatched-omit': Texts<'pattern'> & Lists<'known'>
-  'unmatched-replace': Texts<'text'>
-  'unmatched-image': Texts<'key'> & Lists<'known'>
-  'unmatched-pull': Texts<'key'> & Lists<'known'>
-  'idle-broker': Texts<'broker'>
-  'idle-ingress': unknown
-  'idle-load-restrictor': unknown
-  'idle-args': Texts<'key' | 'dockerfile'> & Lists<'names'>
   'address-with-two-uses': Texts<'place' | 'text' | 'target' | 'needed'> & {
     readonly variable: string | undefined
     /** Undefined if no port separates the uses. */
@@ -37,7 +30,6 @@ export interface WarningFacts {
   'prebuild-of-submission': unknown
   'no-service': Texts<'workload'>
   'no-shared-storage': Texts<'owner'>
-  'withheld-ingress': Texts<'ingress' | 'reason'>
   'ignored-annotations': Texts<'ingress'> & Lists<'annotations'>
   'redirect-without-tls': Texts<'ingress'>
 }

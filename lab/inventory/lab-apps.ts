@@ -33,8 +33,6 @@ export function validateApps({ apps = {} }: LabHosts, refuse: ReportInventoryPro
     if (isReservedName(name)) refuse(path, 'is a name reserved by andamio', `call the app ${name}-app`)
     if (!entry.folder && !entry.manifests && !entry.chart)
       refuse(path, 'names nothing to deploy', 'give `folder`, `manifests` or `chart`')
-    for (const field of ['release', 'repository', 'version', 'values', 'valuesFiles'] as const)
-      if (entry[field] && !entry.chart) refuse([...path, field], 'is only for a chart', 'add `chart`, or remove it')
   }
 }
 

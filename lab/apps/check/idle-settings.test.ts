@@ -1,30 +1,89 @@
 import { expect, test, vi } from 'vitest'
+import type { AppEntry } from '../../../engine/inventory/app-entry.ts'
+import { apps } from '../../../engine/inventory/apps.ts'
 import { writeLabProject } from '../../testing/plan-project.ts'
-import { pod } from '../testing/project.ts'
+import { readApps } from '../read/app.ts'
+import { manifest, pod, writeProject } from '../testing/project.ts'
+import { effectChecks, findIdleSettings } from './idle-settings.ts'
 
 vi.setConfig({ testTimeout: 60_000 })
 
-const files = { 'a.yaml': pod('ana/web:1', 'ana/web:2', 'redis:7'), Dockerfile: 'ARG BASE=scratch\nFROM $BASE\n' }
-const plan = (entry: object) => writeLabProject(files).up({ entry })
+const files = {
+  'k8s/a.yaml': pod('ana/web:1', 'ana/web:2', 'redis:7').replace('name: main', 'name: main\n  namespace: own'),
+  'web/Dockerfile': 'ARG BASE=scratch\nFROM $BASE\n',
+  'notes/a.txt': '',
+}
 
-test('each setting without an effect gets a warning', async () => {
-  const { advice, exit } = await plan({
-    images: { 'ana/web:1': { context: '.', args: { BASE: 'scratch', MODE: 'lab', http_proxy: '' } } },
-    pull: ['ana/web', 'redis', 'ana/absent'],
-    ingress: 'nginx',
-    loadRestrictor: 'LoadRestrictionsNone',
-  })
-  const expected = [
-    '`pull` names ana/absent,',
-    '`ingress` has no effect',
-    '`loadRestrictor` has no',
-    'sets MODE, for which',
+async function check(entry: AppEntry, more: Record<string, string> = {}): Promise<string> {
+  const root = writeProject({ ...files, ...more })
+  const lab = { apps: { shop: { folder: '.', ...entry } }, file: `${root}/andamio.yaml`, groups: new Map() }
+  const [app] = await readApps(lab)
+  expect(app?.mistakes).toEqual([])
+  return (app ? findIdleSettings(app, lab.file) : [])
+    .map(({ place, message, next }) => [place, message, next])
+    .join('\n')
+}
+
+const idle: readonly (readonly [AppEntry, string])[] = [
+  [{ omit: ['Pod/mian'] }, 'did you mean Pod/main?'],
+  [{ pull: ['redis', 'ana/absent'] }, 'names ana/absent'],
+  [{ images: { 'ana/wbe': { context: 'web' } } }, 'did you mean ana/web?'],
+  [{ images: { web: { context: 'web' } } }, 'names web,'],
+  [{ images: { 'ana/web:3': { context: 'web' } } }, 'names ana/web:3,'],
+  [
+    { images: { 'ana/web': { context: 'web', args: { BASE: 'scratch', MODE: 'a', http_proxy: '' } } } },
+    'sets MODE, for',
+  ],
+  [{ replace: { old: 'text/new', '10.0.0.2': 'keep' } }, 'has old,'],
+  [{ broker: 'hub' }, 'service/hub'],
+  [{ ingress: 'nginx' }, 'no Ingress'],
+  [{ loadRestrictor: 'LoadRestrictionsNone' }, 'no kustomization'],
+  [{ namespace: 'shop' }, 'its own: own'],
+  [{ sync: ['./wbe/**/*.py'] }, 'does not exist'],
+  [{ sync: ['./notes'] }, 'context of no build'],
+  [{ release: 'a' }, 'only for a chart'],
+  [{ repository: 'a' }, 'only for a chart'],
+  [{ version: '1.0.0' }, 'only for a chart'],
+  [{ values: { a: 1 } }, 'only for a chart'],
+  [{ valuesFiles: ['a.yaml'] }, 'only for a chart'],
+]
+
+test('each field of the schema has a case here, or a reason why it always has an effect', () => {
+  const covered = [
+    ...idle.flatMap(([entry]) => Object.keys(entry)),
+    ...Object.entries(effectChecks).flatMap(([field, check]) => (typeof check === 'string' ? field : [])),
   ]
-  expect([exit, advice]).toEqual([2, expected.map(text => expect.stringContaining(text))])
+  expect(new Set(covered)).toEqual(new Set(Object.keys(apps.valueType.out.shape)))
+})
+
+test.each(idle)('%j is refused', async (entry, cause) => {
+  const errors = await check(entry)
+  expect(errors).toContain(cause)
+  expect(errors.match(/apps\.shop\.\w+/g)).toEqual([`apps.shop.${Object.keys(entry)}`])
+})
+
+test.each<AppEntry>([
+  { omit: ['pod'], images: { 'ana/web': { context: 'web' } }, pull: ['redis'], replace: { redis: 'text/valkey' } },
+  { images: { 'started-by-kubectl': { context: 'web' } }, broker: false, sync: ['./web/**/*.{css,js}'] },
+  { namespace: 'other' },
+])('%j has an effect, or is for omitted objects', async entry => {
+  expect(await check(entry, { 'k8s/b.yaml': manifest('ConfigMap', 'b') })).toBe('')
+})
+
+test('the plan refuses such a field, and a playbook that applies no manifests does not', async () => {
+  const { up } = writeLabProject(files)
+  const entry = { omit: ['Ingress'], values: {} }
+  expect(await up({ entry })).toMatchObject({
+    exit: 64,
+    output: expect.stringMatching(/`values` is only.*`omit` names/),
+  })
+  expect(await up({ entry, steps: () => [] })).toMatchObject({ exit: 0 })
 })
 
 test('an image that is both built and pulled is an error', async () => {
-  expect(await plan({ images: { 'ana/web': '.' }, pull: ['ana/web:2'] })).toMatchObject({
+  expect(
+    await writeLabProject(files).up({ entry: { images: { 'ana/web': 'web' }, pull: ['ana/web:2'] } }),
+  ).toMatchObject({
     exit: 64,
     output: expect.stringContaining('ana/web:2 is under both `images` and `pull`'),
   })

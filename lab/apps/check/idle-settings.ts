@@ -1,35 +1,189 @@
-/** Fields of an app's entry that have no effect on its objects or builds. */
+/** A field of an app's entry that has no effect is an error: the lab would differ from what its inventory says. */
 
-import { predefinedArg, readAssignments, readDockerfile } from '../../../kube/images/dockerfile.ts'
+import { existsSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
+import type { AppEntry } from '../../../engine/inventory/app-entry.ts'
+import type { Failure } from '../../../engine/report/events.ts'
+import { expandHome } from '../../../engine/state/home.ts'
+import { closest, didYouMean } from '../../../engine/suggest.ts'
+import { builtInKind } from '../../../kube/api/kinds.ts'
+import type { AnyObject } from '../../../kube/api/objects.ts'
+import type { ImageBuild } from '../../../kube/images/context.ts'
+import { predefinedArg, readAssignments, readDockerfile, withoutPattern } from '../../../kube/images/dockerfile.ts'
 import { showPath } from '../../../kube/manifest/read/parsed.ts'
+import { splitKey } from '../../../kube/manifest/replacements.ts'
 import { imageUsesIn, keyFor, repositoryOf } from '../../../kube/systems/images.ts'
 import type { App } from '../read/app.ts'
 import { readDockerfileOf } from '../read/dockerfile.ts'
+import { isWellKnown } from '../read/dockerfile-matching.ts'
 import { arePlain } from '../read/manifest-search.ts'
-import type { Warning } from '../warnings.ts'
+import { isInside } from '../read/project.ts'
+import { isOmittedBy, namesOf } from '../read/secrets-and-configmaps.ts'
+import type { Words } from './wording/table.ts'
 
-export function findIdleSettings(app: App): readonly Warning[] {
-  // Files that could not be read may have what a setting is for.
-  if (app.mistakes.length > 0) return []
-  const { pull = [], broker, ingress, loadRestrictor, manifests = [] } = app.entry
-  const objects = app.documents.map(({ object }) => object)
-  const images = objects.flatMap(imageUsesIn).map(({ image }) => image)
-  const warnings: Warning[] = pull
-    .filter(key => !images.some(image => keyFor(image, [key])))
-    .map(key => ({ kind: 'unmatched-pull', key, known: [...new Set(images.map(repositoryOf))] }))
-  if (broker && app.brokers.length === 0) warnings.push({ kind: 'idle-broker', broker })
-  if (ingress && !objects.some(({ kind }) => kind === 'Ingress')) warnings.push({ kind: 'idle-ingress' })
-  if (loadRestrictor && arePlain(manifests)) warnings.push({ kind: 'idle-load-restrictor' })
-  return [...warnings, ...findIdleArgs(app)]
+interface Facts extends App {
+  /** With the omitted ones, whose settings may stay in the entry. */
+  readonly objects: readonly AnyObject[]
+  readonly images: readonly string[]
+  /** The folder of the inventory. */
+  readonly base: string
 }
 
-const findIdleArgs = ({ builds }: App): readonly Warning[] =>
-  Object.entries(builds).flatMap(([key, image]) => {
-    const { build, text = '' } = readDockerfileOf(image) ?? {}
-    if (!build?.args) return []
-    const declarations = readDockerfile(text, build.dockerfile).filter(({ name }) => name === 'ARG')
-    const declared = declarations.flatMap(readAssignments).map(([name]) => name)
-    const idle = Object.keys(build.args).filter(name => !declared.includes(name) && !predefinedArg.test(name))
-    if (idle.length === 0) return []
-    return { kind: 'idle-args', key, names: idle, dockerfile: showPath(build.dockerfile) }
+/** Runs only if its field is set. */
+type Check = (app: Facts) => readonly Words[]
+
+const when = (isIdle: boolean, ...words: Words): readonly Words[] => (isIdle ? [words] : [])
+
+const needsChart =
+  (field: string): Check =>
+  ({ entry }) =>
+    when(!entry.chart, `\`${field}\` is only for a chart`, 'Add `chart`, or remove it.')
+
+/** Each field has a check, or the reason why it needs none. */
+export const effectChecks: Readonly<Record<keyof AppEntry, Check | string>> = {
+  folder: 'a folder that does not exist is refused when the app is read',
+  manifests: 'a source without objects is refused when it is read',
+  chart: 'a chart without objects is refused when it is read',
+  requires: 'an unknown name is refused when the apps are loaded',
+  publish: 'a name that is not built is refused when the app is read',
+  prebuild: 'its commands run, whatever uses their outputs',
+  secrets: 'each is created, and the plan names a Secret that pods lack',
+  configMaps: 'each is created, and the plan names a ConfigMap that pods lack',
+  publicFiles: 'with a wrong path, the image is refused',
+  release: needsChart('release'),
+  repository: needsChart('repository'),
+  values: needsChart('values'),
+  valuesFiles: needsChart('valuesFiles'),
+  version: ({ entry: { chart = '', repository } }) =>
+    when(
+      !repository && !chart.includes('://'),
+      '`version` is only for a chart from a repository',
+      'Add `chart` and `repository`, or remove it.',
+    ),
+  loadRestrictor: ({ entry: { manifests = [] } }) =>
+    when(arePlain(manifests), '`loadRestrictor` has no effect, because the app has no kustomization', 'Remove it.'),
+  ingress: ({ objects }) =>
+    when(
+      !objects.some(({ kind }) => kind === 'Ingress'),
+      '`ingress` has no effect, because the app has no Ingress',
+      'Remove it.',
+    ),
+  broker: ({ entry: { broker }, brokers }) =>
+    when(
+      brokers.length === 0,
+      `\`broker\` has no effect: no Deployment gets both service/${broker} and public from \`replace\`, or the broker has an init container or an HTTP or exec readiness probe`,
+      'Correct the name, or remove `broker`.',
+    ),
+  omit: ({ entry: { omit = [] }, objects, omitted }) =>
+    omit.flatMap(pattern => {
+      const known = objects.flatMap(namesOf).filter(name => name.includes('/') === pattern.includes('/'))
+      return when(
+        !omitted.some(object => isOmittedBy(pattern, object)),
+        `\`omit\` names ${pattern}, which matches no object`,
+        `Correct or remove it; ${didYouMean(pattern, new Set(known), 'the app has')}`,
+      )
+    }),
+  pull: ({ entry: { pull = [] }, images }) =>
+    pull.flatMap(key =>
+      when(
+        !images.some(image => keyFor(image, [key])),
+        `\`pull\` names ${key}, which no container has`,
+        `Correct or remove it; ${suggestImage(key, images)}`,
+      ),
+    ),
+  replace: ({ unmatchedKeys, omitted }) =>
+    unmatchedKeys.flatMap(key =>
+      when(
+        !JSON.stringify(omitted).includes(splitKey(key).text),
+        `\`replace\` has ${key}, which is in no object, and in no CMD, ENTRYPOINT or ENV that a container uses`,
+        'Correct or remove that key. Files that are copied into an image are not searched.',
+      ),
+    ),
+  images: app => [...checkImageKeys(app), ...checkArgs(app)],
+  namespace: checkNamespace,
+  sync: checkSync,
+}
+
+/** For the commands that apply or print an app's objects. The others must work with any entry. */
+export function findIdleSettings(app: App, inventory: string): readonly Failure[] {
+  // Files that could not be read may have what a setting is for.
+  if (app.mistakes.length > 0) return []
+  const objects = [...app.documents.map(({ object }) => object), ...app.omitted]
+  const facts = {
+    ...app,
+    base: dirname(inventory),
+    objects,
+    images: objects.flatMap(imageUsesIn).map(({ image }) => image),
+  }
+  return Object.entries(effectChecks).flatMap(([field, check]) =>
+    typeof check === 'string' || !app.entry[field as keyof AppEntry]
+      ? []
+      : check(facts).map(([message, next]) => ({ code: 'app-invalid', message, place: `${app.place}.${field}`, next })),
+  )
+}
+
+const suggestImage = (key: string, images: readonly string[]): string =>
+  didYouMean(key, new Set(key === repositoryOf(key) ? images.map(repositoryOf) : images), 'the manifests have')
+
+/** Pods from kubectl or from a program can run a build that no manifest has. It is a slip if it may mean another image. */
+function checkImageKeys({ entry: { images: entries = {}, pull = [] }, builds, images }: Facts): readonly Words[] {
+  const keys = Object.keys(entries)
+  const others = images.filter(image => !keyFor(image, [...keys, ...pull]))
+  const pullsUnknown = others.some(image => !keyFor(image, Object.keys(builds)) && !isWellKnown(image))
+  const lastPart = (image: string) => repositoryOf(image).replace(/.*\//, '')
+  const resembles = (key: string) =>
+    others.map(lastPart).includes(lastPart(key)) || closest(lastPart(key), others.map(lastPart)) !== undefined
+  return keys.flatMap(key =>
+    when(
+      !images.some(image => keyFor(image, keys) === key) && (pullsUnknown || resembles(key)),
+      `\`images\` names ${key}, which no container has`,
+      `Correct or remove it; ${suggestImage(key, others)}\nIf only kubectl or a program runs it, list the images that are not built under \`pull\`.`,
+    ),
+  )
+}
+
+const checkArgs: Check = ({ builds }) =>
+  Object.entries(builds).flatMap(([key, build]) => {
+    if ('archive' in build) return []
+    const idle = listIdleArgs(build)
+    return when(
+      idle.length > 0,
+      `\`args\` of ${key} sets ${idle.join(', ')}, for which ${showPath(build.dockerfile)} has no ARG`,
+      'Add the ARG, or remove the argument.',
+    )
   })
+
+/** The build arguments that the Dockerfile does not declare. With `ONBUILD`, its base image may declare any. */
+export function listIdleArgs(build: ImageBuild): readonly string[] {
+  const dockerfile = build.args && readDockerfileOf(build)
+  if (!dockerfile || dockerfile.bases.some(({ written }) => written.includes('onbuild'))) return []
+  const declarations = readDockerfile(dockerfile.text, build.dockerfile).filter(({ name }) => name === 'ARG')
+  const declared = declarations.flatMap(readAssignments).map(([name]) => name)
+  return Object.keys(build.args ?? {}).filter(name => !declared.includes(name) && !predefinedArg.test(name))
+}
+
+/** A chart may write the namespace anywhere, and the scope of a custom resource is not known here. */
+function checkNamespace({ entry: { chart, namespace }, objects }: Facts): readonly Words[] {
+  const namespaced = objects.filter(object => builtInKind(object)?.namespaced !== false)
+  const used = new Set(namespaced.map(({ metadata }) => metadata.namespace || namespace))
+  return when(
+    !chart && used.size > 0 && !used.has(namespace),
+    `\`namespace\` has no effect, because every object names its own: ${[...used].join(', ')}`,
+    'Remove it, or remove the namespace from the manifests.',
+  )
+}
+
+/** A pattern may be for files that are yet to be written, so only its folder must exist. */
+function checkSync({ entry: { sync = [] }, builds, prebuild, base }: Facts): readonly Words[] {
+  const contexts = Object.values(builds).flatMap(build => ('archive' in build ? [] : build.folder))
+  const overlaps = (path: string) => (other: string) => isInside(path, other) || isInside(other, path)
+  return sync.flatMap(written => {
+    const path = resolve(base, expandHome(withoutPattern(written.replace(/\{.*/, '*'))))
+    const exists = existsSync(path) || prebuild.flatMap(({ creates }) => creates).some(overlaps(path))
+    return when(
+      !exists || !contexts.some(overlaps(path)),
+      `\`sync\` names ${written}, which ${exists ? 'is in the context of no build' : 'does not exist'}`,
+      'Correct or remove it. Paths are relative to the inventory.',
+    )
+  })
+}

@@ -2,10 +2,13 @@ import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { toFileSystemError } from '../../../engine/play/ending/stop.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import { inventoryView } from '../../../engine/play/roles/role.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import type { Failure, UnsentNotice } from '../../../engine/report/events.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { listLoadedNames } from '../../../kube/images/loaded.ts'
-import type { Catalog } from '../../../kube/manifest/catalog.ts'
+import type { Catalog, Declared } from '../../../kube/manifest/catalog.ts'
+import { findWithheldReason } from '../../../kube/manifest/ingress-access.ts'
 import { type Note, toParseFailure } from '../../../kube/manifest/read/parsed.ts'
 import { stringsAt } from '../../../kube/manifest/references.ts'
 import { desiredVersion } from '../../../kube/source.ts'
@@ -26,9 +29,10 @@ import { findIdleSettings } from './idle-settings.ts'
 import { type AppImageUse, describeOrigins, listImageUses } from './image-origins.ts'
 import { lint } from './object-checks.ts'
 import { describeNetwork, findConflicts, listAddressUses, toWarning } from './old-addresses.ts'
-import { reportFindings, throwFileErrors } from './reporter.ts'
+import { reportFindings, reportLate, throwFileErrors } from './reporter.ts'
 import { findClusterObjects } from './reserved-objects.ts'
 import { planNodes } from './resource-requests.ts'
+import { findWithheldIngresses } from './services.ts'
 import { wordWarning } from './wording/warnings.ts'
 
 interface Files {
@@ -51,8 +55,9 @@ export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: rea
   const isLeftOut = onlyRoles?.includes(roles.manifests.name) === false || !lab.selected.includes(controlPlane)
   const { catalog, mistakes = [] } = isLeftOut ? {} : checkSystems(files)
   const findings = catalog ? lintOwnObjects(catalog, files) : []
-  const all = [...apps.flatMap(app => app.mistakes), ...mistakes]
   const selected = apps.filter(({ system }) => !files.app || system.name === files.app)
+  const idle = selected.flatMap(app => findIdleSettings(app, lab.file))
+  const all = [...apps.flatMap(app => app.mistakes), ...idle, ...mistakes]
   const warnings = listWarnings(selected, lab, catalog?.notes ?? [])
   const unbuilt = new Map(
     selected.flatMap(({ system, unbuilt }) =>
@@ -72,7 +77,11 @@ export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: rea
     findForeignCpus(run, appObjects, buildsOf(apps)),
   )
   const applying = steps.findIndex(step => appliesManifests([step]))
-  return [describeApps(selected, images, warnings), first, ...steps.toSpliced(applying, 0, beforeApply)]
+  return [
+    describeApps(selected, images, warnings),
+    first,
+    ...steps.toSpliced(applying, 0, beforeApply, ...checkTraefik(appObjects, apps)),
+  ]
 }
 
 /** The shipped systems are skipped to save time: their tests lint them. */
@@ -90,7 +99,25 @@ function lintOwnObjects(catalog: Catalog, { lab, apps, known, app }: Files): rea
     knownTexts: apps.flatMap(({ system }) => system.knownTexts ?? []),
     outsideNetworks: lab.hosts.flatMap(({ vars }) => stringsAt(vars, `${roles.serviceNetwork.name}.except`)),
   })
-  return [...findings, ...findClusterObjects(catalog, own, appNames)]
+  const withheld = findWithheldIngresses(own.filter(declared => isWithheldOnAnyLab(declared, apps)))
+  return [...findings, ...withheld, ...findClusterObjects(catalog, own, appNames)]
+}
+
+const isWithheldOnAnyLab = ({ place, ref }: Declared, apps: readonly App[]): boolean =>
+  apps.some(({ documents }) =>
+    documents.some(
+      each => each.place === place && each.object.metadata.name === ref.name && findWithheldReason(each.object),
+    ),
+  )
+
+/** Which Traefik a lab gets is known only once its parts are chosen. Until then, the catalog assumes the old one. */
+function checkTraefik(objects: readonly Declared[], apps: readonly App[]): readonly Step[] {
+  const ids = objects
+    .filter(declared => findWithheldReason(declared.object) && !isWithheldOnAnyLab(declared, apps))
+    .map(({ id }) => id)
+  const find = (run: Run) =>
+    findWithheldIngresses(labObjects(run.view(sharedTarget)).objects.filter(({ id }) => ids.includes(id)))
+  return ids.length > 0 ? [reportLate("Check the Ingress objects against the lab's Traefik", find)] : []
 }
 
 const buildsOf =
@@ -122,12 +149,7 @@ function checkEntry(app: App, lab: LabHosts): readonly Warning[] {
   const { documents, entry } = app
   // The objects have got the commands and variables of their images in which `replace` finds a key.
   const uses = entry.replace ? listAddressUses(documents, () => undefined, describeNetwork(lab)) : []
-  return [
-    ...checkBuildSettings(app),
-    ...app.warnings,
-    ...findIdleSettings(app),
-    ...findConflicts(uses, entry.replace ?? {}).map(toWarning),
-  ]
+  return [...checkBuildSettings(app), ...app.warnings, ...findConflicts(uses, entry.replace ?? {}).map(toWarning)]
 }
 
 const listWarnings = (apps: readonly App[], lab: LabHosts, notes: readonly Note[]): readonly UnsentNotice[] =>

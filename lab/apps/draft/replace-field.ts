@@ -35,9 +35,11 @@ export function formatReplacements(
   }
   const documents = [part, ...all.filter(other => other !== part)].flatMap(each => each.documents)
   const uses = listAddressUses(documents, buildOf, lab).filter(({ parsed }) => part.documents.includes(parsed))
-  const keys = chooseKeys(uses)
-  const replace = Object.fromEntries(keys.map(({ text, target }) => [text, target]))
-  for (const conflict of findConflicts(uses, replace))
+  const candidates = chooseKeys(uses)
+  const targetsOf = (chosen: typeof candidates) => Object.fromEntries(chosen.map(({ text, target }) => [text, target]))
+  const { brokers, unmatchedKeys } = tryReplacing(part, all, targetsOf(candidates), proposals, lab)
+  const keys = candidates.filter(({ text }) => !unmatchedKeys.includes(text))
+  for (const conflict of findConflicts(uses, targetsOf(keys)))
     warnings.push(
       guess({ kind: 'address-with-two-uses', subject: conflict.use.text, detail: wordWarning(toWarning(conflict)) }),
     )
@@ -49,15 +51,21 @@ export function formatReplacements(
   ])
   const repairs = findStaleSelectors(part, proposals).flatMap(({ repair }) => repair ?? [])
   if (entries.length === 0) return formatSection('replace', repairs).map(line => `# ${line}`)
-  const [broker, another] = findBrokers(part, replace, proposals, lab)
+  const [broker, another] = brokers
   return [
     ...formatSection('replace', [...entries, ...repairs.map(line => `# ${line}`)]),
     ...(broker && !another ? [guess({ kind: 'broker', subject: formatScalar(broker) })] : []),
   ]
 }
 
-/** The Services that `up` would take for brokers, with this `replace`. */
-function findBrokers({ documents }: Part, replace: Record<string, string>, proposals: Proposals, lab: LabAddresses) {
+/** What `up` would make of this `replace`. Which host an address leads to does not matter here. */
+function tryReplacing(
+  { documents }: Part,
+  all: readonly Part[],
+  replace: Record<string, string>,
+  proposals: Proposals,
+  lab: LabAddresses,
+) {
   const builds = [...proposals].flatMap(([image, [first]]) => (first ? [[image, toBuild(image, first)] as const] : []))
   const app = {
     entry: { replace },
@@ -66,8 +74,9 @@ function findBrokers({ documents }: Part, replace: Record<string, string>, propo
     builds: Object.fromEntries(builds),
     findings: createFindings(''),
   }
-  const groups = new Map([[controlPlaneGroup, [lab.controlPlane]]])
-  return planReplacements(app, { groups, exportPath: '/', apps: [app] }).brokers
+  const groups = new Map([controlPlaneGroup, 'storage', 'all'].map(group => [group, [lab.controlPlane, ...lab.hosts]]))
+  const apps = all.map(({ documents }) => ({ entry: {}, documents }))
+  return planReplacements(app, { groups, exportPath: '/', apps })
 }
 
 export const warnOfStaleSelectors = (part: Part, proposals: Proposals, base: string): readonly string[] =>

@@ -1,13 +1,13 @@
 /** Turns the entries of an inventory's `apps` into systems. */
 import { existsSync } from 'node:fs'
-import { dirname, resolve } from 'node:path'
+import { basename, dirname, resolve } from 'node:path'
 import { usageError } from '../../../engine/errors.ts'
 import type { AppEntry } from '../../../engine/inventory/app-entry.ts'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { expandHome } from '../../../engine/state/home.ts'
 import { nodePortsOf } from '../../../kube/api/errors.ts'
-import { refOf } from '../../../kube/api/objects.ts'
+import { type AnyObject, refOf } from '../../../kube/api/objects.ts'
 import { type AppImage, isFolder, listInputs } from '../../../kube/images/context.ts'
 import { isUrl } from '../../../kube/manifest/read/download.ts'
 import { findBases, folderType } from '../../../kube/manifest/read/files.ts'
@@ -30,6 +30,7 @@ import { listSyncedFiles, planFilledClaims } from './filled-claims.ts'
 import { adaptGateways, needsLabGateway } from './gateway-adaptation.ts'
 import { withImageSettings } from './image-settings.ts'
 import { type Deployment, findDeployments } from './manifest-search.ts'
+import { listMisnamedFiles } from './misnamed-files.ts'
 import { adaptToPlatform, bindVolumes } from './platform.ts'
 import {
   checkPrebuild,
@@ -51,6 +52,10 @@ export interface App extends Findings {
   readonly entry: AppEntry
   /** Its objects, in which `replace` has not yet put the lab's addresses. */
   readonly documents: readonly ParsedObject[]
+  /** The objects that `omit` leaves out. */
+  readonly omitted: readonly AnyObject[]
+  /** The keys of `replace` that change nothing. */
+  readonly unmatchedKeys: readonly string[]
   /** The names of its brokers' Services. */
   readonly brokers: readonly string[]
   /** Keyed by the image names in the manifests. Unlike the builds of `system`, also set if the app has errors. */
@@ -132,6 +137,8 @@ export async function readApps(
       system,
       entry,
       documents,
+      omitted: app.omitted,
+      unmatchedKeys: app.unmatchedKeys,
       brokers: app.brokers,
       builds,
       prebuild,
@@ -176,15 +183,16 @@ async function readApp(
     for (const { place, message, isWarning } of notes)
       if (isWarning) findings.warnings.push({ kind: 'manifest-note', place, message })
       else findings.notes.push(`${place}: ${message}`)
-    const supplied = await addSecretsAndConfigMaps(omitObjects(all, entry, findings), entry, resolverIn(base), findings)
+    const { kept, omitted } = omitObjects(all, entry, findings)
+    const supplied = await addSecretsAndConfigMaps(kept, entry, resolverIn(base), findings)
     const objects = withPlainTexts(supplied, entry.replace)
     const builds = await planBuilds({ name, entry, base, prebuild }, objects, findings, progress)
     checkSharedOutputs(prebuild, Object.values(builds), findings)
     findings.warnings.push(...findOutdatedPrograms({ entry, base, prebuild }, Object.values(builds)))
-    return { name, entry, findings, documents: objects, written: supplied, builds, prebuild }
+    return { name, entry, findings, documents: objects, written: supplied, omitted, builds, prebuild }
   } catch (error) {
     findings.mistakes.push(...toParseFailure(error).mistakes)
-    return { name, entry, findings, documents: [], written: [], builds: {}, prebuild }
+    return { name, entry, findings, documents: [], written: [], omitted: [], builds: {}, prebuild }
   }
 }
 
@@ -223,14 +231,18 @@ const missingFolderError = (folder: string, { place }: Findings) =>
     next: 'Paths are relative to the inventory, and a file goes under `manifests:`. To remove the app, delete its entry.',
   })
 
-export const noManifestsError = (folder: string) =>
-  usageError({
+export function noManifestsError(folder: string) {
+  const misnamed = listMisnamedFiles(folder).filter(({ path }) => !/ignore/i.test(basename(path)))
+  return usageError({
     code: 'app-invalid',
     message: 'The folder has no manifests, kustomization or chart',
     place: showPath(folder),
-    cause: 'Hidden folders, node_modules and vendor are not searched. `init` converts a Compose file.',
-    next: 'Choose another folder, or add a Deployment and a Service as in docs/guides/apps.md.',
+    cause:
+      misnamed.map(({ message }) => message).join('\n') ||
+      'Hidden folders, node_modules and vendor are not searched. `init` converts a Compose file.',
+    next: misnamed[0]?.next ?? 'Choose another folder, or add a Deployment and a Service as in docs/guides/apps.md.',
   })
+}
 
 function chooseDeployment(folder: string, base: string, { place, notes }: Findings): Deployment {
   const { choices, skipped } = findDeployments(folder)

@@ -8,6 +8,7 @@ import {
   findKustomizationFile,
   findSources,
   folderType,
+  kustomizationNames,
   listFolder,
   manifestFilesIn,
   readManifestFile,
@@ -94,9 +95,11 @@ export function findDeployments(
 
 /** Whether no kustomization decides what these paths deploy. */
 export const arePlain = (paths: readonly string[]): boolean =>
-  paths
-    .filter(isFolder)
-    .every(folder => folderType(folder) === 'plain' && listFolder(folder).every(({ type }) => type !== 'kustomization'))
+  paths.every(path =>
+    isFolder(path)
+      ? folderType(path) === 'plain' && listFolder(path).every(({ type }) => type !== 'kustomization')
+      : !kustomizationNames.includes(basename(path)),
+  )
 
 /** The objects in these manifest files. */
 export const objectsIn = (files: readonly string[]): readonly AnyObject[] =>

@@ -4,7 +4,6 @@ import { Late } from '../../../engine/resource/late.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { podSpecOf, valuesAt } from '../../../kube/manifest/references.ts'
 import { replaceTexts, withAddresses } from '../../../kube/manifest/replacements.ts'
-import { wordWarning } from '../check/wording/warnings.ts'
 import { type Files, manifest, writeProject } from '../testing/project.ts'
 import { type App, readApps } from './app.ts'
 
@@ -131,11 +130,9 @@ test.each([
   expect(app.system.nfsFolders).toEqual(folders)
 })
 
-test('a key that matches nothing is a warning, unless it is to be kept', async () => {
+test('a key that matches nothing is reported, unless it is to be kept', async () => {
   const { app } = await read({ 'k8s/b.yaml': volume('10.0.0.11', '/') }, { '10.0.0.1': 'storage', '10.0.0.2': 'keep' })
-  expect(app.warnings.map(wordWarning)).toEqual([
-    expect.stringContaining('`replace` has 10.0.0.1, which is in no object'),
-  ])
+  expect(app.unmatchedKeys).toEqual(['10.0.0.1'])
 })
 
 test.each([

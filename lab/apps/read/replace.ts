@@ -135,13 +135,16 @@ interface Replaced {
   readonly folders: readonly string[]
   /** The names of the brokers' Services. */
   readonly brokers: readonly string[]
+  /** The keys that change nothing. */
+  readonly unmatchedKeys: readonly string[]
 }
 
 /** Checks the targets, prepares the objects for them, and notes where each key occurs. */
 export function planReplacements(app: ReplacedApp, lab: ReplacingLab): Replaced {
   const { entry, findings } = app
   const targets = entry.replace
-  if (!targets) return { documents: app.documents, replacements: new Map(), folders: [], brokers: [] }
+  if (!targets)
+    return { documents: app.documents, replacements: new Map(), folders: [], brokers: [], unmatchedKeys: [] }
   const replacements = new Map(
     listKeys(targets, target => target !== 'keep' && !target.startsWith(textPrefix)).flatMap(text => {
       const address = resolveTarget(text, app, lab)
@@ -161,6 +164,7 @@ export function planReplacements(app: ReplacedApp, lab: ReplacingLab): Replaced 
     replaceAddresses(object, replacements, noteUseBy(object))
     return { ...parsed, object: moveIntoExport({ ...parsed, object }, app, lab.exportPath, folders) }
   })
+  const unmatchedKeys: string[] = []
   for (const [text, objects] of users) {
     const target = targets[text] ?? ''
     const address = replacements.get(text)
@@ -168,9 +172,14 @@ export function planReplacements(app: ReplacedApp, lab: ReplacingLab): Replaced 
     if (what === false) continue
     if (objects.size > 0)
       findings.notes.push(`replaces ${text} by ${what}, in ${truncateList([...objects], 3).join(', ')}`)
-    else if (app.documents.length > 0) findings.warnings.push({ kind: 'unmatched-replace', text })
+    else unmatchedKeys.push(text)
   }
-  return { ...markBrokers(documents, replacements, entry.broker, findings), replacements, folders: [...folders].sort() }
+  return {
+    ...markBrokers(documents, replacements, entry.broker, findings),
+    replacements,
+    folders: [...folders].sort(),
+    unmatchedKeys,
+  }
 }
 
 function describeAddress(address: Address): string {

@@ -128,11 +128,10 @@ test.each([
   ])
 })
 
-test('`omit` leaves out kinds and objects, and warns of a name that matches none', async () => {
+test('`omit` leaves out kinds and objects', async () => {
   const all = [note('a.test', 'a'), configMap('a'), configMap('b')]
-  const { objects, warnings } = await read({ omit: ['Note', 'configmap/a', 'Notes'] }, {}, all)
+  const { objects } = await read({ omit: ['Note', 'configmap/a'] }, {}, all)
   expect(objects).toEqual([configMap('b')])
-  expect(warnings).toEqual([expect.stringContaining('did you mean Note?')])
 })
 
 test('a script with CRLF gets LF in a ConfigMap, and other files stay as they are', async () => {

@@ -13,6 +13,7 @@ import { qualifyName } from '../../../kube/images/loaded.ts'
 import { assertNoMistakes } from '../../../kube/manifest/read/parsed.ts'
 import { buildFor, imageUsesIn } from '../../../kube/systems/images.ts'
 import { systemsFact } from '../../../kube/systems/system.ts'
+import { findIdleSettings } from '../../apps/check/idle-settings.ts'
 import type { App } from '../../apps/read/app.ts'
 import { findApp, loadApps } from '../../inventory/lab-apps.ts'
 import { formatFiles, joinFiles } from './files.ts'
@@ -58,7 +59,7 @@ async function readChosenApps(run: Run, name: string | undefined): Promise<reado
       place: run.lab.file,
       next: 'Run `init` in your project, or add it under `apps:` (docs/guides/apps.md).',
     })
-  assertNoMistakes(apps.flatMap(({ mistakes }) => mistakes))
+  assertNoMistakes(apps.flatMap(app => [...app.mistakes, ...findIdleSettings(app, run.lab.file)]))
   for (const app of apps) assertValidImageNames(app)
   return apps
 }

@@ -1,5 +1,4 @@
 /** The sentences for advice on an app's entry, files and builds. */
-import { didYouMean } from '../../../../engine/suggest.ts'
 import { adviseBuildTool } from '../../read/builds.ts'
 import { ownFileAdvice } from '../../read/compile-commands.ts'
 import type { SignOfOwnImage, Warning, WarningFacts } from '../../warnings.ts'
@@ -12,23 +11,10 @@ function describeSign(sign: SignOfOwnImage): string {
 
 const wordings: { readonly [Kind in keyof WarningFacts]: (warning: Warning<Kind>) => string } = {
   'manifest-note': ({ place, message }) => `${place}: ${message}`,
+  'misnamed-file': ({ message, next }) => `${message}. ${next}`,
   'env-line-without-value': ({ place }) => `${place}: this line has no value, and is skipped. Write NAME=value`,
   'env-unset': ({ place, variable }) =>
     `${place}: the value of ${variable} refers to a variable that no env file sets before it. Set that variable, or use single quotes for a literal $`,
-  'unmatched-omit': ({ pattern, known }) =>
-    `\`omit\` names ${pattern}, which matches no object; ${didYouMean(pattern, known, 'the app has')}`,
-  'unmatched-replace': ({ text }) =>
-    `\`replace\` has ${text}, which is in no object, and in no CMD, ENTRYPOINT or ENV that a container uses. Correct that key or remove it; files that are copied into an image are not searched`,
-  'unmatched-image': ({ key, known }) =>
-    `no container has the image ${key}; ${didYouMean(key, known, 'the manifests have')}`,
-  'unmatched-pull': ({ key, known }) =>
-    `\`pull\` names ${key}, which no container has; ${didYouMean(key, known, 'the manifests have')}`,
-  'idle-broker': ({ broker }) =>
-    `\`broker\` has no effect: no Deployment gets both service/${broker} and public from \`replace\`, or the broker has an init container or an HTTP or exec readiness probe. Correct the name, or remove \`broker\``,
-  'idle-ingress': () => '`ingress` has no effect, because the app has no Ingress. Remove it',
-  'idle-load-restrictor': () => '`loadRestrictor` has no effect, because the app has no kustomization. Remove it',
-  'idle-args': ({ key, names, dockerfile }) =>
-    `\`args\` of ${key} sets ${names.join(', ')}, for which ${dockerfile} has no ARG. Add the ARG, or remove the argument`,
   'address-with-two-uses': ({ place, text, target, variable = 'this one', needed, fix }) => {
     const next = fix
       ? `Add \`${fix}\` under \`replace\``
@@ -69,7 +55,6 @@ const wordings: { readonly [Kind in keyof WarningFacts]: (warning: Warning<Kind>
   'no-service': ({ workload }) =>
     `${workload} has a port, but no Service exposes it, so the app gets no address. Add one of type NodePort`,
   'no-shared-storage': ({ owner }) => `${owner} needs shared storage: put a host into the group storage`,
-  'withheld-ingress': ({ ingress, reason }) => `${ingress} is not served: ${reason}`,
   'ignored-annotations': ({ ingress, annotations }) =>
     `Traefik ignores ${annotations.join(', ')} of ${ingress}. If the app depends on that, add its ingress controller as an app`,
   'redirect-without-tls': ({ ingress }) =>

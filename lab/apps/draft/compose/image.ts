@@ -3,6 +3,7 @@ import { dirname, isAbsolute, join, relative, resolve } from 'node:path'
 import type { ImageEntry } from '../../../../engine/inventory/app-entry.ts'
 import { isFolder } from '../../../../kube/images/context.ts'
 import { showPath } from '../../../../kube/manifest/read/parsed.ts'
+import { listIdleArgs } from '../../check/idle-settings.ts'
 import { copyMark, type Dockerfile, readDockerfileOf, toBuild } from '../../read/dockerfile.ts'
 import { isInside } from '../../read/project.ts'
 import { type Mount, placeholders, type Service } from './config.ts'
@@ -47,7 +48,9 @@ export function convertBuild(scope: ServiceContext): ImageEntry | undefined {
     warn(`the build argument ${arg} comes from a variable, and may be secret: add it to the image's \`args\` yourself`)
     return []
   })
-  return { context, dockerfile, ...(target && { target }), args: Object.fromEntries(args) }
+  const entry = { context, dockerfile, ...(target && { target }) }
+  const idle = listIdleArgs(toBuild(scope.name, { ...entry, args: Object.fromEntries(args) }))
+  return { ...entry, args: Object.fromEntries(args.filter(([arg = '']) => !idle.includes(arg))) }
 }
 
 export const sqliteFile = /(?<!Thumbs)\.(db|sqlite3?)$/
