@@ -271,29 +271,44 @@ it.runIf(needs('kustomize'))('an optional Component is left out', async () => {
   expect(text).toContain('manifests: ./k8s/base\n    # left out: ./k8s/more')
 })
 
-describe('sources outside of the project are named', () => {
+describe('sources outside of the project', () => {
   const reader = deployment({ env: [{ name: 'A', valueFrom: { secretKeyRef: { name: 'a', key: 'A' } } }] })
   const chart = {
     'chart/Chart.yaml': 'apiVersion: v2\nname: a\nversion: 1.0.0',
     'chart/templates/a.yaml': pod('redis'),
   }
 
-  async function expectNamed(files: Files, link?: string) {
+  function write(files: Files, link?: string) {
     const folder = writeProject({ ...files, '../other/a.env': 'A=a', '../other/kustomization.yaml': 'resources: []' })
     if (link) symlinkSync(join(folder, '../other/a.env'), join(folder, link))
-    expect((await init(folder)).warnings).toMatch(/the app reads [^,]*\/other(\/a.env)?, outside of the project/)
+    return folder
   }
 
-  it('a link as the source of a Secret', () => expectNamed({ 'a.yaml': reader }, '.env'))
-  it.runIf(needs('helm'))('a link in a chart', () => expectNamed(chart, 'chart/notes'))
-  it.runIf(needs('kustomize'))('a base', () => expectNamed({ 'kustomization.yaml': 'resources: [../other]' }))
-  it
-    .runIf(needs('docker-compose'))
-    .each([
-      'image: redis, env_file: ../other/a.env',
-      'image: redis, volumes: ["../other/a.env:/data"]',
-      'build: ../other',
-    ])('Compose: %s', fields => expectNamed({ 'compose.yaml': `services: { a: { ${fields} } }` }))
+  async function expectComment(files: Files, link?: string) {
+    const { text, warnings } = await init(write(files, link))
+    expect(warnings).toMatch(/the app asks for [^,]*\/other(\/a.env)?, outside of the project/)
+    expect(text).toMatch(/^ +# .*(other|\.env)/m)
+    expect(JSON.stringify(parse(text).apps)).not.toMatch(/other|\.env|null/)
+  }
+
+  it('a link as the source of a Secret is a comment', () => expectComment({ 'a.yaml': reader }, '.env'))
+  it.runIf(needs('helm'))('a link in a chart is refused', async () => {
+    expect(
+      await initProgram([write(chart, 'chart/notes'), '--from', 'single', '--out', join(writeProject({}), 'a.yaml')]),
+    ).toBe(64)
+  })
+  it.runIf(needs('kustomize'))('a base is named', async () => {
+    const { warnings } = await init(write({ 'kustomization.yaml': 'resources: [../other]' }))
+    expect(warnings).toMatch(/the app deploys .*other, outside/)
+  })
+  it('the rest of its Git repository belongs to a project', async () => {
+    const { text } = await init(write({ 'a.yaml': reader, '../.git/HEAD': '' }, '.env'))
+    expect(text).toMatch(/^ +a: .*\.env/m)
+  })
+  it.runIf(needs('docker-compose')).each(['image: redis, env_file: ../other/a.env', 'build: ../other'])(
+    'Compose: %s is a comment',
+    fields => expectComment({ 'compose.yaml': `services: { a: { ${fields} } }` }),
+  )
 
   it.runIf(needs('docker-compose'))('a variable of the shell', async () => {
     vi.stubEnv('TOKEN', 'abc')

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { usageError } from '../../../engine/errors.ts'
 import type { ImageEntry } from '../../../engine/inventory/app-entry.ts'
+import { findMisnamed } from '../../../engine/inventory/near-names.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { counted, oneLine, printable } from '../../../engine/report/text.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
@@ -14,7 +15,7 @@ import { showPath, toParseFailure } from '../../../kube/manifest/read/parsed.ts'
 import { isDownloadFailure } from '../../../kube/manifest/read/renderers.ts'
 import { podSpecOf } from '../../../kube/manifest/references.ts'
 import { selects } from '../../../kube/manifest/selectors.ts'
-import { imageUsesIn } from '../../../kube/systems/images.ts'
+import { imageUsesIn, keyFor } from '../../../kube/systems/images.ts'
 import { wordWarning } from '../check/wording/warnings.ts'
 import { noManifestsError } from '../read/app.ts'
 import { groupByKey, type Proposal, proposeBuilds } from '../read/build-candidates.ts'
@@ -37,8 +38,10 @@ import {
   formatPaths,
   formatScalar,
   formatSection,
+  isComment,
 } from '../read/entry-yaml.ts'
 import { findDeployments, objectsIn } from '../read/manifest-search.ts'
+import { composeNames } from '../read/misnamed-files.ts'
 import { wantsNginx } from '../read/platform.ts'
 import { isInside, listProjectFiles } from '../read/project.ts'
 import { findComposeFiles, readCompose } from './compose/config.ts'
@@ -52,7 +55,7 @@ import {
   type Project,
   refinePart,
 } from './deployment-choice.ts'
-import { warnOfOutsideSources } from './files-outside-project.ts'
+import { assertNoLinkOutside, type Confine, confineTo, warnOfOutsideManifests } from './files-outside-project.ts'
 import { formatReplacements, type LabAddresses, warnOfStaleSelectors } from './replace-field.ts'
 import { findDataSources } from './secret-sources.ts'
 import { formatSync } from './sync-field.ts'
@@ -79,9 +82,11 @@ export async function draftEntries(project: Project, base: string, fromCompose =
   const composeFiles =
     fromCompose || choices.length === 0 || isConverted(join(root, 'k8s')) ? findComposeFiles(root) : []
   if (composeFiles.length > 0) return draftFromCompose(project, composeFiles, base)
+  const misnamedCompose = findMisnamed(root, composeNames)
   if (fromCompose)
     throw usageError({
       message: `${showPath(root)} has no Compose file`,
+      ...(misnamedCompose && { cause: misnamedCompose.message }),
       next: 'Leave out --compose, or set COMPOSE_FILE.',
     })
   const { parts: chosen, unreadable } = await chooseParts({ ...project, dockerfiles }, choices)
@@ -134,14 +139,10 @@ export async function draftEntries(project: Project, base: string, fromCompose =
       `${formatPath(folder, base)} runs none of the project's images, and no other manifest refers to it. If it is another exercise, remove it from manifests`,
     )
   const dataSources = parts.map((_, index) => findDataSources(root, objectsOfParts, index))
-  warnings.push(
-    ...warnOfOutsideSources(root, {
-      deployments: parts.map(({ written }) => written),
-      valuesFiles: parts.flatMap(({ install }) => install?.fields.valuesFiles ?? []),
-      dataSources,
-      images: [...proposals.values()].flat(),
-    }),
-  )
+  const deployments = parts.map(({ written }) => written)
+  assertNoLinkOutside(root, deployments)
+  warnings.push(...warnOfOutsideManifests(root, deployments))
+  const confine = confineTo(root, warnings)
   const alternatives = [
     ...choices
       .filter(
@@ -166,10 +167,10 @@ export async function draftEntries(project: Project, base: string, fromCompose =
       ...(parts.length === 1 || part.mistakes.length > 0 ? [`folder: ${formatPath(root, base)}`] : []),
       ...formatManifests(part, base, guess),
       ...(index === 0 ? alternatives : []),
-      ...formatInstall(part, own.size > 0, base, guess),
-      ...formatDataSources(dataSources[index] ?? {}, base),
+      ...formatInstall(part, own.size > 0, base, guess, confine),
+      ...formatDataSources(dataSources[index] ?? {}, base, confine),
       ...(wantsNginx(part.objects) ? ['ingress: nginx'] : []),
-      ...formatImages(images, scriptBuilds, base, warnings, guess),
+      ...formatImages(images, scriptBuilds, base, warnings, guess, confine),
       ...formatSync(
         new Map([...images].flatMap(([key, [first]]) => (first ? [[key, first]] : []))),
         part.objects,
@@ -234,6 +235,7 @@ function formatInstall(
   hasBuilds: boolean,
   base: string,
   guess: ReportGuess,
+  confine: Confine,
 ): readonly string[] {
   if (!install) return []
   const { fields, alternatives } = install
@@ -243,7 +245,9 @@ function formatInstall(
   return [
     ...(fields.release ? [guess({ kind: 'release', subject: formatScalar(fields.release) })] : []),
     ...(fields.namespace ? [guess({ kind: 'namespace', subject: formatScalar(fields.namespace) })] : []),
-    ...(fields.valuesFiles ? [`valuesFiles: ${formatPaths(fields.valuesFiles, base)}`] : []),
+    ...(fields.valuesFiles
+      ? confine([`valuesFiles: ${formatPaths(fields.valuesFiles, base)}`], { valuesFiles: fields.valuesFiles })
+      : []),
     ...alternatives.map(paths => guess({ kind: 'alternative', subject: `valuesFiles: ${formatPaths(paths, base)}` })),
     ...(leftOut.length > 0 ? [guess({ kind: 'left-out', subject: oneLine(leftOut.join(', ')) })] : []),
     ...(leftOut.some(flag => flag.startsWith('--set')) ? ['# in place of --set, write values: { KEY: VALUE }'] : []),
@@ -279,11 +283,17 @@ function describeFirst([first]: readonly Failure[]): string {
   return first ? ` (${first.place}: ${cause})` : ''
 }
 
-const formatDataSources = (dataSources: ReturnType<typeof findDataSources>, base: string): readonly string[] =>
+const formatDataSources = (
+  dataSources: ReturnType<typeof findDataSources>,
+  base: string,
+  confine: Confine,
+): readonly string[] =>
   (['secrets', 'configMaps'] as const).flatMap(field =>
     formatSection(
       field,
-      Object.entries(dataSources[field] ?? {}).flatMap(([name, entry]) => formatData(name, entry, base)),
+      Object.entries(dataSources[field] ?? {}).flatMap(([name, entry]) =>
+        confine(formatData(name, entry, base), { dataSources: [{ [field]: { [name]: entry } }] }),
+      ),
     ),
   )
 
@@ -294,6 +304,7 @@ function formatImages(
   base: string,
   warnings: string[],
   guess: ReportGuess,
+  confine: Confine,
 ): readonly string[] {
   const lines = [...images].flatMap(([key, candidates]) => {
     const checked = candidates
@@ -312,9 +323,10 @@ function formatImages(
     // A script that puts a program into the context confirms it.
     const isGuessed = first?.image.hasGuessedContext && findCopiedBuilds(scriptBuilds, [first.image]).length === 0
     return [
-      ...checked
-        .map(({ image }) => formatImage(key, image, base))
-        .map((subject, index) => (index === 0 ? subject : guess({ kind: 'alternative', subject }))),
+      ...checked.flatMap(({ image }, index) => {
+        const subject = formatImage(key, image, base)
+        return index === 0 ? confine([subject], { images: [image] }) : guess({ kind: 'alternative', subject })
+      }),
       ...(isGuessed ? [guess({ kind: 'context', subject: formatPath(first.image.context, base) })] : []),
     ]
   })
@@ -370,10 +382,14 @@ async function draftFromCompose(
       next: 'Rename it, and run the command again. Nothing was written.',
     })
   const conversion = convertCompose(await readCompose(composeFiles), root)
-  const { objects, pull, forwards } = conversion
-  // Kept manifests do not use a Dockerfile that only this conversion would write.
+  const { objects, forwards } = conversion
+  // Kept manifests may have been edited, and do not use a Dockerfile that only this conversion would write.
+  const uses = (isKept ? objectsIn(manifestFilesIn(folder)) : objects).flatMap(imageUsesIn)
+  const isUsed = (key: string) => uses.some(({ image }) => keyFor(image, [key]))
+  const pull = conversion.pull.filter(isUsed)
   const images = [...conversion.images].filter(
-    ([, { dockerfile = '' }]) => !isKept || dirname(dockerfile) !== folder || existsSync(dockerfile),
+    ([key, { dockerfile = '' }]) =>
+      !isKept || (isUsed(key) && (dirname(dockerfile) !== folder || existsSync(dockerfile))),
   )
   const warnings = isKept
     ? [`${showPath(folder)} is kept as it is; to convert the Compose file again, delete it and the inventory`]
@@ -383,16 +399,15 @@ async function draftFromCompose(
   const files = new Map(isKept ? [] : [...conversion.files].map(([file, text]) => [join(folder, file), text]))
   for (const [key, image] of images)
     if (!files.has(image.dockerfile ?? '')) warnings.push(...findBuildErrors(key, image))
-  warnings.push(...warnOfOutsideSources(root, { dataSources: [conversion], images: images.map(([, image]) => image) }))
+  const confine = confineTo(root, warnings)
+  const imageLines = images.map(([key, image]) => confine([formatImage(key, image, base)], { images: [image] }))
+  const built = images.filter((_, index) => !isComment(imageLines[index]?.[0] ?? ''))
   const lines = formatSection(name, [
     `folder: ${formatPath(root, base)}`,
     `manifests: ${formatPath(folder, base)}`,
-    ...formatDataSources(conversion, base),
-    ...formatSection(
-      'images',
-      images.map(([key, image]) => formatImage(key, image, base)),
-    ),
-    ...formatSync(new Map(images), objects, base),
+    ...formatDataSources(conversion, base, confine),
+    ...formatSection('images', imageLines.flat()),
+    ...formatSync(new Map(built), objects, base),
     ...(pull.length > 0 || images.length === 0 ? [`pull: [${pull.map(formatScalar).join(', ')}]`] : []),
   ])
   return { formatLines: () => lines, objects, hasBuilds: images.length > 0, warnings, files, forwards }

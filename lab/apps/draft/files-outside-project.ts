@@ -1,7 +1,10 @@
-/** Finds files outside a project that deploying it would copy into the lab. The project may be untrusted. */
-import { existsSync, realpathSync } from 'node:fs'
-import { resolve } from 'node:path'
+/** A project may be a stranger's, so files outside of it reach the lab only if the user adds them. */
+import { existsSync, lstatSync, realpathSync } from 'node:fs'
+import { homedir } from 'node:os'
+import { dirname, isAbsolute, join, resolve } from 'node:path'
+import { usageError } from '../../../engine/errors.ts'
 import type { AppEntry, ImageEntry } from '../../../engine/inventory/app-entry.ts'
+import { truncateList } from '../../../engine/report/text.ts'
 import { isFolder } from '../../../kube/images/context.ts'
 import { findBases, folderType, manifestFilesIn } from '../../../kube/manifest/read/files.ts'
 import { findSubcharts } from '../../../kube/manifest/read/helm.ts'
@@ -14,17 +17,12 @@ import { listSuppliedFiles } from '../read/secrets-and-configmaps.ts'
 interface Sources {
   readonly deployments?: readonly Deployment[]
   readonly valuesFiles?: readonly string[]
-  readonly dataSources: readonly Pick<AppEntry, 'secrets' | 'configMaps'>[]
-  readonly images: readonly ImageEntry[]
+  readonly dataSources?: readonly Pick<AppEntry, 'secrets' | 'configMaps'>[]
+  readonly images?: readonly ImageEntry[]
 }
 
-const maxListed = 5
-
-/** One warning for all sources whose real path is outside of `root`. */
-export function warnOfOutsideSources(
-  root: string,
-  { deployments = [], valuesFiles = [], dataSources, images }: Sources,
-): readonly string[] {
+/** The real paths of those sources that are not in `folder`. */
+function listOutside(folder: string, { deployments = [], valuesFiles = [], dataSources = [], images = [] }: Sources) {
   const paths = [
     ...deployments.flatMap(listRenderInputs),
     ...valuesFiles,
@@ -32,16 +30,58 @@ export function warnOfOutsideSources(
     // A build copies the links in its context as links.
     ...images.flatMap(({ context, dockerfile = 'Dockerfile' }) => [context, resolve(context, dockerfile)]),
   ]
-  const project = realpathSync(root)
-  const outside = [...new Set(paths.filter(existsSync).map(path => realpathSync(path)))].filter(
-    path => !isInside(path, project),
+  const real = new Set(paths.map(path => (existsSync(path) ? realpathSync(path) : path)))
+  const outside = [...real].filter(
+    path => isAbsolute(path) && ![folder, realpathSync(folder)].some(own => isInside(path, own)),
   )
-  const topmost = outside.filter(path => !outside.some(other => other !== path && isInside(path, other)))
-  if (topmost.length === 0) return []
-  const more = topmost.length > maxListed ? ` and ${topmost.length - maxListed} more` : ''
-  return [
-    `the app reads ${topmost.slice(0, maxListed).map(showPath).join(', ')}${more}, outside of the project. \`up\` puts the contents into the lab, where its pods can read them: run it only if you trust the project`,
-  ]
+  return outside.filter(path => !outside.some(other => other !== path && isInside(path, other)))
+}
+
+/** A project may be a subfolder of its Git repository. A repository of the home folder is not the project's. */
+function findRepository(root: string, folder: string = root): string {
+  if (isInside(homedir(), folder) || folder === dirname(folder)) return root
+  return existsSync(join(folder, '.git')) ? folder : findRepository(root, dirname(folder))
+}
+
+const show = (paths: readonly string[]): string => truncateList(paths.map(showPath), 5).join(', ')
+
+/** Turns the lines that name these sources into comments, if one is outside of the project's repository. */
+export type Confine = (lines: readonly string[], sources: Sources) => readonly string[]
+
+export const confineTo =
+  (root: string, warnings: string[]): Confine =>
+  (lines, sources) => {
+    const outside = listOutside(findRepository(root), sources)
+    if (outside.length === 0) return lines
+    warnings.push(
+      `the app asks for ${show(outside)}, outside of the project. If its pods may read that, uncomment it in the inventory`,
+    )
+    return lines.map(line => `# ${line}`)
+  }
+
+/** A chart can put any of its files into an object, and no field of the entry could leave one out. */
+export function assertNoLinkOutside(root: string, deployments: readonly Deployment[]): void {
+  const files = deployments.flatMap(each => ('chart' in each ? listRenderInputs(each) : []))
+  const repository = realpathSync(findRepository(root))
+  const link = files.find(
+    file =>
+      lstatSync(file, { throwIfNoEntry: false })?.isSymbolicLink() &&
+      existsSync(file) &&
+      !isInside(realpathSync(file), repository),
+  )
+  if (link)
+    throw usageError({
+      code: 'app-invalid',
+      message: `The chart has a link to ${showPath(realpathSync(link))}, outside of the project`,
+      place: showPath(link),
+      next: "If the app's pods may read that, replace the link by a copy. Otherwise remove it. Nothing was written.",
+    })
+}
+
+/** For manifests, bases and subcharts, of which only Kubernetes objects reach the lab. */
+export function warnOfOutsideManifests(root: string, deployments: readonly Deployment[]): readonly string[] {
+  const outside = listOutside(findRepository(root), { deployments })
+  return outside.length > 0 ? [`the app deploys ${show(outside)}, outside of the project`] : []
 }
 
 /** The files and folders that rendering reads. Helm follows every link in a chart; kustomize refuses links to files. */

@@ -42,5 +42,12 @@ export function formatData(name: string, { envFile, files = [] }: DataEntry, bas
   return formatSection(key, formatSection('files', items))
 }
 
+export const isComment = (line: string): boolean => line.startsWith('#')
+
+/** A key with only comments below it would be null, so it becomes a comment too. */
 export const formatSection = (key: string, lines: readonly string[]): readonly string[] =>
-  lines.length === 0 ? [] : [`${key}:`, ...lines.map(line => `  ${line}`)]
+  lines.length === 0
+    ? []
+    : lines.every(isComment)
+      ? [`# ${key}:`, ...lines.map(line => line.replace('# ', '#   '))]
+      : [`${key}:`, ...lines.map(line => `  ${line}`)]
