@@ -6,6 +6,7 @@ import { type Document, parseDocument } from 'yaml'
 import { exitCode, fileUnwritable, usageError } from '../engine/errors.ts'
 import { calledAs } from '../engine/inventory/called-as.mjs'
 import { commandFor } from '../engine/inventory/command-for.ts'
+import { assertNotMisnamed } from '../engine/inventory/near-names.ts'
 import { counted } from '../engine/report/text.ts'
 import { createFiles, readStored } from '../engine/state/atomic.ts'
 import { labsFolder, stateFolder } from '../engine/state/folders.ts'
@@ -26,6 +27,7 @@ import { wordGuess } from '../lab/apps/draft/wording.ts'
 import type { Guess } from '../lab/apps/guesses.ts'
 import { findDockerfiles } from '../lab/apps/read/dockerfile-matching.ts'
 import { formatSection } from '../lab/apps/read/entry-yaml.ts'
+import { listMisnamedFiles } from '../lab/apps/read/misnamed-files.ts'
 import { describeLab, listHostFolders, listKeys, listLabs, type StoredLab } from '../lab/identity/record.ts'
 import { chooseProvider, projectInventory } from '../lab/inventory/default-inventory.ts'
 import { isReservedName } from '../lab/inventory/lab-apps.ts'
@@ -74,6 +76,7 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     if (!isFolder(root)) throw usageError({ message: `There is no folder ${root}`, next: "Pass the project's folder." })
     if (existsSync(out))
       throw usageError({ message: `${out} exists already`, next: 'Delete it, or set --out to another file.' })
+    if (out === projectInventory) assertNotMisnamed('.', [out])
     const name = nameApp(basename(root), 17)
     const guesses: Guess[] = []
     const guess = (made: Guess): string => {
@@ -97,7 +100,8 @@ export async function initProgram(args: readonly string[]): Promise<number> {
     const lab = kept?.name ?? reserveLabName(name, resolve(out), ['lab', ...shipped])
     inventory.set('lab', lab)
     const apps = `${formatSection('apps', draft.formatLines(listAddresses(inventory))).join('\n')}\n`
-    const warnings = [...draft.warnings, ...labelling.warnings, ...findOvercommitment(inventory, objects)]
+    const misnamed = listMisnamedFiles(root).map(({ message, next }) => `${message}. ${next}`)
+    const warnings = [...misnamed, ...draft.warnings, ...labelling.warnings, ...findOvercommitment(inventory, objects)]
     createFiles([...files, [out, inventory.toString({ lineWidth: 0 }) + apps]])
 
     const print = json ? console.error : console.log

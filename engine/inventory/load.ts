@@ -5,6 +5,7 @@ import { quote } from '../shell/quote.ts'
 import { closest, didYouMean } from '../suggest.ts'
 import { calledAs } from './called-as.mjs'
 import type { LabHosts } from './lab.ts'
+import { findMisnamed, misnamedError, withoutSlips } from './near-names.ts'
 import type { ParseOptions } from './parse.ts'
 import { decodeTextFile, displayPath, readAtMost } from './text-file.ts'
 
@@ -78,6 +79,8 @@ async function throwReadError(
       next: `Make it readable for this user, or ${builtinAdvice}`,
     })
   }
+  const link = findMisnamed(resolve(cwd, dirname(given)), [basename(given)])
+  if (isPath && link?.path === resolve(cwd, given)) throw misnamedError(link)
   const suggestion = await findSimilarPath(given, isPath, cwd)
   throw usageError({
     code: 'inventory-not-found',
@@ -118,7 +121,7 @@ async function findSimilarPath(given: string, isPath: boolean, cwd: string): Pro
   const entries = await readdir(resolve(cwd, folder), { withFileTypes: true }).catch(() => [])
   const names = entries.filter(entry => !entry.isDirectory()).map(({ name }) => name)
   const name = basename(given)
-  const stem = (file: string) => file.replace(inventoryExtension, '').toLowerCase()
+  const stem = (file: string) => withoutSlips(file).replace(inventoryExtension, '')
   const found = names.find(file => file === name) ?? names.find(file => stem(file) === stem(name))
   const suggestion =
     found ??

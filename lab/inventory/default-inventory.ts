@@ -2,6 +2,7 @@ import { existsSync, lstatSync, statSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { AndamioError, usageError } from '../../engine/errors.ts'
 import { commandFor, defaultInventory } from '../../engine/inventory/command-for.ts'
+import { findMisnamed, misnamedError } from '../../engine/inventory/near-names.ts'
 import type { Options } from '../../engine/play/arguments/options.ts'
 import type { Read } from '../../engine/play/arguments/read-arguments.mjs'
 import { decide, requireConsent } from '../../engine/play/consent/consent.ts'
@@ -76,6 +77,7 @@ async function fillInInventory(options: Options, stderr: Output, purpose: Purpos
     if (marks && listLabsWithHosts().length === 0) markAsDefault(selected)
     return { ...options, inventory: selected, isFromVariable: true, isMachineDefault }
   }
+  assertNoMisnamedInventory()
   const project = findProjectInventory()
   if (project) {
     const why = whyIgnored(project)
@@ -131,6 +133,15 @@ function findProjectInventory(folder: string = process.cwd()): string | undefine
   const path = join(folder, projectInventory)
   if (existsSync(path)) return relative(process.cwd(), path)
   return dirname(folder) === folder ? undefined : findProjectInventory(dirname(folder))
+}
+
+/** The user means that file, and not the lab of a folder above it, or the default lab. */
+function assertNoMisnamedInventory(folder: string = process.cwd()): void {
+  if (existsSync(join(folder, projectInventory))) return
+  const misnamed = findMisnamed(folder, [projectInventory])
+  // Another user's file in /tmp must not stop every command below it.
+  if (misnamed && (folder === process.cwd() || !whyIgnored(misnamed.path))) throw misnamedError(misnamed)
+  if (dirname(folder) !== folder) assertNoMisnamedInventory(dirname(folder))
 }
 
 /** An inventory runs code. Like Git, trusts a parent folder only if it belongs to the user, or to the user of sudo. */

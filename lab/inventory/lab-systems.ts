@@ -4,6 +4,7 @@ import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { usageError } from '../../engine/errors.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
+import { assertNotMisnamed } from '../../engine/inventory/near-names.ts'
 import type { Run } from '../../engine/play/run/run.ts'
 import type { Check } from '../../engine/play/steps/checks.ts'
 import { sharedTarget } from '../../engine/play/steps/hosts.ts'
@@ -41,6 +42,7 @@ export async function loadSystems({ systems: folders = [], file, provider }: Lab
         ...(cause && { cause }),
         next: `Name a folder with a system.mjs that exports ({ defineSystem }) => defineSystem({ ... }): docs/systems/overview.md.`,
       })
+    assertNotMisnamed(folder, ['system.mjs'])
     const program = join(folder, 'system.mjs')
     const { default: make } = await import(pathToFileURL(program).href).catch(async (error: Error) => {
       throw invalid(`The system ${written} cannot be loaded`, await explainLoadError(error, program))

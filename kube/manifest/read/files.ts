@@ -1,17 +1,29 @@
 import {
+  closeSync,
   type Dirent,
   existsSync,
   lstatSync,
   opendirSync,
+  openSync,
   readdirSync,
   readFileSync,
   readlinkSync,
+  readSync,
   statSync,
 } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { isScalar, isSeq, parseDocument } from 'yaml'
 import { usageError } from '../../../engine/errors.ts'
+import {
+  adviseOnMissing,
+  describeMisnamed,
+  findMisnamed,
+  type Misnamed,
+  misnamedError,
+  withoutSlips,
+} from '../../../engine/inventory/near-names.ts'
 import { decodeText, readAtMost } from '../../../engine/inventory/text-file.ts'
+import { builtInKinds } from '../../api/kinds.ts'
 import { type ReadFolder, searchFolder } from './folder-search.ts'
 import { parseManifests } from './parse.ts'
 import { limits, mergeParsed, type Note, type ParsedManifests, showPath, toParseFailure } from './parsed.ts'
@@ -27,6 +39,22 @@ export const findKustomizationFile = (folder: string): string | undefined =>
 export function folderType(path: string): FolderType {
   if (findKustomizationFile(path)) return 'kustomization'
   return existsSync(join(path, 'Chart.yaml')) ? 'chart' : 'plain'
+}
+
+/** Without this file, a kustomization or a chart would be taken for a folder of plain manifests. */
+export function findMisnamedSource(folder: string): Misnamed | undefined {
+  const misnamed =
+    findMisnamed(folder, kustomizationNames) ??
+    (existsSync(join(folder, 'templates')) ? findMisnamed(folder, ['Chart.yaml']) : undefined)
+  // Flux has objects of the kinds Kustomization and HelmChart.
+  return misnamed && readManifestFile(misnamed.path).objects.length === 0 ? misnamed : undefined
+}
+
+/** A manifest that kubectl would skip, such as web.yaml.txt. */
+export function findMisnamedManifest(path: string): Misnamed | undefined {
+  const name = basename(path)
+  const isMisnamed = !isManifestName(name) && isManifestName(withoutSlips(name)) && holdsManifests(path)
+  return isMisnamed ? describeMisnamed(path, withoutSlips(name)) : undefined
 }
 
 /** Runs a call of the file system, and turns its failure into an error for users. */
@@ -47,7 +75,7 @@ export function withFileErrors<T>(path: string, call: (path: string) => T): T {
       message: `${basename(path)} ${code === 'ENOENT' ? 'does not exist' : 'cannot be read'}`,
       place: showPath(path),
       cause: message,
-      next: 'Correct the path in the inventory, or restore the file and its permissions.',
+      next: adviseOnMissing(path) ?? 'Correct the path in the inventory, or restore the file and its permissions.',
     })
   }
 }
@@ -85,24 +113,54 @@ function describeOtherFile(text: string): string | undefined {
 }
 
 const maxObjectBytes = 2 ** 20
+const noObjects = 'a file without Kubernetes objects'
 
-/** No object is this large, so a manifest has an `apiVersion` near its start. Only that part is read. */
+/** Of a large JSON file, this much of its start and its end is read. The keys of an object or a list are there. */
+const edgeBytes = 16 * 2 ** 10
+
+/** Whether a file is data, by a part of it. NULs may be a manifest in another encoding, which must be reported. */
 function isLargeData(path: string): boolean {
   const stats = statSync(path)
-  if (!stats.isFile() || stats.size <= maxObjectBytes) return false
-  // NULs may be a manifest in another encoding, which must be reported.
-  return !/apiVersion|\0/i.test(decodeText(readAtMost(path, 2 * maxObjectBytes)))
+  if (!stats.isFile()) return false
+  if (path.endsWith('.json') && stats.size > 2 * edgeBytes) {
+    const edges = readEdges(path, stats.size)
+    if (/^(\xef\xbb\xbf)?\s*[{[]/.test(edges) && !edges.includes('\0')) return !mayHoldObjects(edges)
+  }
+  // No object is this large, so a manifest has an `apiVersion` near its start.
+  return stats.size > maxObjectBytes && !/apiVersion|\0/i.test(decodeText(readAtMost(path, 2 * maxObjectBytes)))
 }
 
-/** Data may have a `kind` or an `apiVersion` too, and the YAML parser needs gigabytes for a large file. */
+function readEdges(path: string, size: number): string {
+  const file = openSync(path, 'r')
+  try {
+    const edges = Buffer.alloc(2 * edgeBytes)
+    readSync(file, edges, 0, edgeBytes, 0)
+    readSync(file, edges, edgeBytes, edgeBytes, size - edgeBytes)
+    return edges.toString('latin1')
+  } finally {
+    closeSync(file)
+  }
+}
+
+const builtInKindField = new RegExp(
+  `"kind"\\s*:\\s*"(${builtInKinds.map(({ kind }) => kind).join('|')}|List)(List)?"`,
+  'i',
+)
+
+/** Data may have these keys too, but with other values. A manifest of a built-in kind counts even without its version. */
+const mayHoldObjects = (json: string): boolean =>
+  (/"apiVersion"\s*:\s*"([\w.-]+\/)?v\d/i.test(json) && /"kind"\s*:\s*"[A-Z]\w*"/.test(json)) ||
+  builtInKindField.test(json)
+
+/** The YAML parser needs gigabytes for a large file. */
 function describeJsonData(text: string): string | undefined {
   try {
     const value = JSON.parse(text)
-    if ('metadata' in value) return undefined
+    const isMeant = mayHoldObjects(text)
+    const isManifest = [value, value.items].flat().some(item => item?.metadata && (item.metadata.name || isMeant))
+    if (isManifest) return undefined
     if (!/"apiVersion"/i.test(text)) return 'a file without apiVersion'
-    // A large manifest can only be a list of objects.
-    const hasObjects = [value, value.items].flat().some(item => item?.metadata)
-    return text.length > maxObjectBytes && !hasObjects ? 'a large file without Kubernetes objects' : undefined
+    return 'metadata' in value || text.length > maxObjectBytes ? noObjects : undefined
   } catch {
     return undefined
   }
@@ -125,7 +183,7 @@ export function readManifestFile(path: string): ParsedManifests {
   const file = showPath(path)
   const skip = (what: string) => ({ objects: [], mistakes: [], notes: [{ place: file, message: `Skipped: ${what}` }] })
   try {
-    if (withFileErrors(path, isLargeData)) return skip('a large file without apiVersion')
+    if (withFileErrors(path, isLargeData)) return skip(noObjects)
     const text = readText(path)
     const code = text.replace(/^[ \t]*#.*/gm, '')
     const other = describeOtherFile(code)
@@ -160,20 +218,26 @@ const skippedFolders = /^(\.|node_modules$)/
 export const listFolder = (root: string, skipped = skippedFolders): readonly Entry[] =>
   walk(root, path => skipped.test(basename(path)) || !isReadable(path), isManifestName)
 
-/** The same for a folder that the inventory names: all of it must be readable, and a misnamed manifest gets a warning. */
+/**
+ * The same for a folder that the inventory names: all of it must be readable. A misnamed kustomization or chart is an
+ * error, and a misnamed manifest gets a warning.
+ */
 export function listDeclaredFolder(root: string): {
   readonly entries: readonly Entry[]
   readonly notes: readonly Note[]
 } {
-  const isMeant = (name: string) => isManifestName(name.toLowerCase().replace(/\.txt$/, ''))
-  const all = walk(root, path => skippedFolders.test(basename(path)) || isRenderedFolder(path), isMeant)
-  const isMisnamed = ({ type, path }: Entry) => type === 'file' && !isManifestName(basename(path))
+  const all = walk(
+    root,
+    path => skippedFolders.test(basename(path)) || isRenderedFolder(path),
+    name => isManifestName(withoutSlips(name)),
+  )
+  const files = all.filter(({ type }) => type === 'file').map(({ path }) => path)
+  const [misnamed] = [...new Set([root, ...files.map(dirname)])].flatMap(folder => findMisnamedSource(folder) ?? [])
+  if (misnamed) throw misnamedError(misnamed)
   const message = 'Skipped, as by kubectl; rename the file so that it ends in .yaml'
   return {
-    entries: all.filter(entry => !isMisnamed(entry)),
-    notes: all
-      .filter(entry => isMisnamed(entry) && holdsManifests(entry.path))
-      .map(({ path }) => ({ place: showPath(path), message, isWarning: true })),
+    entries: all.filter(({ type, path }) => type !== 'file' || isManifestName(basename(path))),
+    notes: files.filter(findMisnamedManifest).map(path => ({ place: showPath(path), message, isWarning: true })),
   }
 }
 

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { isAbsolute, join, resolve } from 'node:path'
 import { parseDocument } from 'yaml'
 import { usageError } from '../../../engine/errors.ts'
+import { assertNotMisnamed } from '../../../engine/inventory/near-names.ts'
 import { builtInKinds } from '../../api/kinds.ts'
 import { showRef } from '../../api/objects.ts'
 import { versions } from '../../versions.ts'
@@ -55,6 +56,7 @@ export async function readChart(source: ChartSource, progress?: Progress): Promi
   try {
     if (isLocal) withFileErrors(source.chart, statSync)
     else requirePinned(source)
+    if (isLocal) assertNamedRight(source)
     const helm = { program: await findRenderer('helm', progress), scratch, progress }
     const chart = isLocal ? await addDependencies(helm, source.chart) : await pullChart(helm, source)
     const hint = 'Helm reads only the folder templates, in lower case, and the values must enable something in it.'
@@ -64,6 +66,12 @@ export async function readChart(source: ChartSource, progress?: Progress): Promi
   } finally {
     await rm(scratch, { recursive: true, force: true })
   }
+}
+
+/** Helm would render the chart without the defaults of a values.yml. With `valuesFiles`, it may be one of those. */
+function assertNamedRight({ chart, valuesFiles }: ChartSource): void {
+  assertNotMisnamed(chart, ['Chart.yaml'])
+  if (!valuesFiles) assertNotMisnamed(chart, ['values.yaml'])
 }
 
 function requirePinned({ chart, repository, version = '' }: ChartReference): void {

@@ -193,7 +193,7 @@ test('a large file without apiVersion is data at any size, and a large manifest 
   })
   const { objects, mistakes, notes } = await readManifests([root])
   expect([objects.length, mistakes]).toEqual([1, []])
-  expect(notes.map(({ message }) => message)).toEqual(Array(2).fill('Skipped: a large file without apiVersion'))
+  expect(notes.map(({ message }) => message)).toEqual(Array(2).fill('Skipped: a file without Kubernetes objects'))
 })
 
 test('large JSON data with an apiVersion is skipped, and a large list of objects is not', async () => {
@@ -206,5 +206,22 @@ test('large JSON data with an apiVersion is skipped, and a large list of objects
   })
   const { objects, mistakes, notes } = await readManifests([root])
   expect([objects.length, mistakes]).toEqual([1, []])
-  expect(notes.map(({ message }) => message)).toEqual(Array(2).fill('Skipped: a large file without Kubernetes objects'))
+  expect(notes.map(({ message }) => message)).toEqual(Array(2).fill('Skipped: a file without Kubernetes objects'))
+})
+
+test('JSON with the keys of an object but other values is data at any size, and a damaged object is not', async () => {
+  const data = (length: number, more = {}) =>
+    JSON.stringify({ ...more, kind: 'x#list', metadata: { count: 1 }, items: Array(length).fill({ name: 'a' }) })
+  const damaged = (size: number) =>
+    JSON.stringify({ data: { a: 'x'.repeat(size) }, kind: 'ConfigMap', metadata: {} }, null, 2)
+  const root = writeFolder({
+    'data-1.json': data(1),
+    'data-2.json': data(50_000),
+    'data-3.json': data(50_000, { apiVersion: 'v1' }),
+    'large.json': damaged(100_000),
+    'small.json': damaged(1),
+  })
+  const { mistakes, notes } = await readManifests([root])
+  expect(notes.map(({ place }) => /data-\d/.test(place))).toEqual([true, true, true])
+  expect(mistakes.map(({ message }) => message)).toEqual(Array(2).fill('apiVersion is missing'))
 })

@@ -1,14 +1,16 @@
 /** Decides which images of an app are built, and from what. */
 
 import { existsSync, statSync } from 'node:fs'
-import { readFile, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { usageError } from '../../../engine/errors.ts'
 import type { AppEntry, ArchiveEntry, ImageEntry } from '../../../engine/inventory/app-entry.ts'
+import { adviseOnMissing, assertNotMisnamed, findMisnamed } from '../../../engine/inventory/near-names.ts'
 import type { Failure } from '../../../engine/report/events.ts'
+import { readJson } from '../../../engine/state/atomic.ts'
 import { type ArchivedImage, invalidArchive, scanArchive } from '../../../kube/images/archive.ts'
 import { type AppImage, type ImageBuild, isFolder, readBuild, repositoryName } from '../../../kube/images/context.ts'
-import { hasSource } from '../../../kube/images/context-files.ts'
+import { hasSource, listIgnoreFiles } from '../../../kube/images/context-files.ts'
 import { isGenerated, normalizeImageName } from '../../../kube/images/dockerfile.ts'
 import { withFileErrors } from '../../../kube/manifest/read/files.ts'
 import { type ParsedObject, showPath, toParseFailure } from '../../../kube/manifest/read/parsed.ts'
@@ -136,6 +138,7 @@ export function checkBuild(
   ) => usageError({ code: 'image-folder', message, place, next, ...more })
   if (!isFolder(folder))
     throw invalid(`The build context of ${key} is not a folder`, showPath(folder), adviseOnCapitals(folder))
+  assertNotMisnamed(dirname(dockerfile), [basename(dockerfile)])
   const { copies: all } = readBuild(build, 'linux/amd64')
   const copies = all.map(copy => ({ ...copy, sources: copy.sources.filter(source => !isGenerated(build, source)) }))
   const at = (line: number) => `${showPath(dockerfile)}:${line}`
@@ -145,14 +148,20 @@ export function checkBuild(
       `The Dockerfile copies ${[...new Set(missing.map(({ path }) => path))].join(', ')}, which its context ${showPath(folder)} lacks`,
       at(missing[0].line),
       adviseOnCapitals(join(folder, missing[0].path)) ??
+        adviseOnMissing(join(folder, missing[0].path)) ??
         advise?.(missing[0].path) ??
         `${adviseBuildTool(missing[0].path) ?? 'Create it, or name the command that does under `prebuild:`'}, or ${alternativeAdvice}`,
       missing.some(({ path }) => rarelyShared.test(path)) ? { mayWorkElsewhere: true } : {},
     )
-  return all
+  const unmatched = all
     .filter(({ sources }) => sources.length > 0)
     .filter(({ sources }) => !sources.some(source => hasSource(folder, source) || isGenerated(build, source)))
-    .map(({ sources, line }) => ({ kind: 'unmatched-copy', place: at(line), context: showPath(folder), sources }))
+    .map(
+      ({ sources, line }): Warning => ({ kind: 'unmatched-copy', place: at(line), context: showPath(folder), sources }),
+    )
+  // Docker builds without such a file too, so a project that works may rely on that.
+  const misnamed = !listIgnoreFiles(folder, dockerfile).some(existsSync) && findMisnamed(folder, ['.dockerignore'])
+  return misnamed ? [...unmatched, { kind: 'misnamed-file', ...misnamed }] : unmatched
 }
 
 /** The existing path that differs from this one at most in its capitals. */
@@ -191,7 +200,7 @@ async function findInArchive(key: string, { archive }: ArchiveEntry, progress?: 
     await writeFile(join(scratch, 'index'), JSON.stringify(await scanArchive(archive)))
     return join(scratch, 'index')
   })
-  const all = JSON.parse(await readFile(index, 'utf8')) as readonly ArchivedImage[]
+  const all = readJson<readonly ArchivedImage[]>(index) ?? []
   const [image, another] = all.length === 1 ? all : all.filter(({ tags }) => tags.some(tag => keyFor(tag, [key])))
   if (image && !another) return image
   const names = all.flatMap(({ tags }) => tags).join(', ')
@@ -218,7 +227,7 @@ function checkUse(key: string, keys: readonly string[], containers: readonly Con
   const images = [...new Set(containers.map(({ image }) => image))]
   const replaced = images.filter(image => keyFor(image, [key]) && keyFor(image, keys) === key)
   if (replaced.length > 1) findings.warnings.push({ kind: 'merged-tags', images: replaced })
-  if (replaced.length === 0) findings.warnings.push({ kind: 'unmatched-image', key, known: images.map(repositoryOf) })
+  if (replaced.length === 0) findings.notes.push(`no manifest has the image ${key}`)
 }
 
 type Proposals = ReadonlyMap<string, readonly Proposal[]>

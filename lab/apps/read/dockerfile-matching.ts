@@ -1,5 +1,6 @@
 /** Finds the Dockerfiles of a project, and the images of its manifests that they build. */
 import { basename, dirname, join, relative } from 'node:path'
+import { withoutSlips } from '../../../engine/inventory/near-names.ts'
 import { type ImageBuild, isFolder, readBuild } from '../../../kube/images/context.ts'
 import { hasSource, isPattern } from '../../../kube/images/context-files.ts'
 import { splitCopy, withoutPattern } from '../../../kube/images/dockerfile.ts'
@@ -32,16 +33,22 @@ const genericFolder = /^(\.?docker|dockerfiles|build|src|main)$/i
 export const isDockerfile = (path: string): boolean =>
   dockerfileName.test(basename(path)) && !notDockerfile.test(basename(path))
 
+/** `Dockerfile.txt` stands for `Dockerfile`. */
+const nameOf = (path: string): string => (isDockerfile(path) ? basename(path) : withoutSlips(basename(path)))
+
 export function findDockerfiles(root: string): readonly FoundDockerfile[] {
   const files = listProjectFiles(root)
   const declared = findDeclaredBuilds(root, files)
+  const isMisnamed = (path: string) =>
+    isDockerfile(nameOf(path)) &&
+    !files.some(other => isDockerfile(other) && other.toLowerCase() === join(dirname(path), nameOf(path)).toLowerCase())
   const hasOtherName = (path: string) =>
-    (joinedName.test(basename(path)) || declared.some(({ dockerfile }) => dockerfile === path)) &&
+    (joinedName.test(basename(path)) || isMisnamed(path) || declared.some(({ dockerfile }) => dockerfile === path)) &&
     /^FROM\s+\S/im.test(readOrEmpty(path))
   return files
     .filter(path => isDockerfile(path) || hasOtherName(path))
     .map(path => {
-      const [, prefix, written = prefix] = dockerfileName.exec(basename(path)) ?? joinedName.exec(basename(path)) ?? []
+      const [, prefix, written = prefix] = dockerfileName.exec(nameOf(path)) ?? joinedName.exec(basename(path)) ?? []
       // The letter of `DockerfileB` says less than its folder.
       const suffix = isDockerfile(path) || (written ?? '').length > 1 ? written : undefined
       const isVariant = variant.test(suffix ?? '')

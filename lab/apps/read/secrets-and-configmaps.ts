@@ -4,6 +4,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { usageError } from '../../../engine/errors.ts'
 import type { AppEntry, DataEntry } from '../../../engine/inventory/app-entry.ts'
+import { adviseOnMissing } from '../../../engine/inventory/near-names.ts'
 import { ageSecrets } from '../../../engine/play/secrets/age-secrets.ts'
 import { counted } from '../../../engine/report/text.ts'
 import { Secret } from '../../../engine/shell/secret.ts'
@@ -22,26 +23,25 @@ import type { Warning } from '../warnings.ts'
 import { findExample, readEnvFile } from './env-file.ts'
 import type { Findings } from './project.ts'
 
-/** Returns the objects that `omit` does not name. */
+/** As `omit` may name an object. */
+export const namesOf = ({ kind, metadata }: AnyObject): readonly string[] => [kind, `${kind}/${metadata.name}`]
+
+export const isOmittedBy = (pattern: string, object: AnyObject): boolean =>
+  namesOf(object).some(name => name.toLowerCase() === pattern.toLowerCase())
+
+/** Separates the objects that `omit` names. */
 export function omitObjects(
   documents: readonly ParsedObject[],
   { omit = [] }: AppEntry,
-  findings: Findings,
-): readonly ParsedObject[] {
-  const namesOf = ({ object: { kind, metadata } }: ParsedObject) => [kind, `${kind}/${metadata.name}`]
-  const omitted = new Set<ParsedObject>()
+  { notes }: Findings,
+): { readonly kept: readonly ParsedObject[]; readonly omitted: readonly AnyObject[] } {
+  const omitted = new Set<AnyObject>()
   for (const pattern of omit) {
-    const matching = documents.filter(document =>
-      namesOf(document).some(name => name.toLowerCase() === pattern.toLowerCase()),
-    )
-    for (const document of matching) omitted.add(document)
-    if (matching.length > 0) findings.notes.push(`omits ${pattern}: ${counted(matching.length, 'object')}`)
-    else {
-      const known = documents.flatMap(namesOf).filter(name => name.includes('/') === pattern.includes('/'))
-      findings.warnings.push({ kind: 'unmatched-omit', pattern, known: [...new Set(known)] })
-    }
+    const matching = documents.filter(({ object }) => isOmittedBy(pattern, object))
+    for (const { object } of matching) omitted.add(object)
+    notes.push(`omits ${pattern}: ${counted(matching.length, 'object')}`)
   }
-  return documents.filter(document => !omitted.has(document))
+  return { kept: documents.filter(({ object }) => !omitted.has(object)), omitted: [...omitted] }
 }
 
 /** Makes a path of the inventory absolute. */
@@ -176,9 +176,11 @@ async function readData(
   for (const path of listSources(source, resolve)) {
     if (!existsSync(path)) {
       const example = findExample(path)
-      const create = example
-        ? `Copy ${showPath(example)} to it and fill it in.`
-        : 'Create it; paths are relative to the inventory.'
+      const create =
+        adviseOnMissing(path) ??
+        (example
+          ? `Copy ${showPath(example)} to it and fill it in.`
+          : 'Create it; paths are relative to the inventory.')
       throw invalid(
         `${showPath(path)} does not exist`,
         `${create} If the cluster has this ${kind}, it is unchanged: use the same values, which \`kubectl get ${kind} ${metadata.name} -o yaml\` shows${kind === 'Secret' ? ' in base64' : ''}.`,

@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { usageError } from '../../../engine/errors.ts'
+import { assertNotMisnamed } from '../../../engine/inventory/near-names.ts'
 import type { Options } from '../../../engine/play/arguments/options.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
 import { type ImageBuild, isFolder, repositoryName } from '../../../kube/images/context.ts'
@@ -74,7 +75,9 @@ function parseBuild(name: string, folder: string, { values: { file, target }, li
       place: folder,
       next: 'Name the folder with the sources. A Dockerfile with another name or place goes after -f.',
     })
-  const usual = ['Dockerfile', 'dockerfile', 'Containerfile'].find(name => existsSync(join(folder, name)))
+  const dockerfileNames = ['Dockerfile', 'dockerfile', 'Containerfile']
+  if (!file) assertNotMisnamed(folder, dockerfileNames)
+  const usual = dockerfileNames.find(name => existsSync(join(folder, name)))
   return {
     name: repositoryName(shortenName(stripTag(name))),
     folder,

@@ -5,6 +5,7 @@ import { homedir, tmpdir } from 'node:os'
 import { basename, dirname, join, relative, resolve } from 'node:path'
 import { lastLines } from '../../../../engine/connection/failures.ts'
 import { type AndamioError, usageError } from '../../../../engine/errors.ts'
+import { assertNotMisnamed, findMisnamed, misnamedError } from '../../../../engine/inventory/near-names.ts'
 import { quote } from '../../../../engine/shell/quote.ts'
 import { redact } from '../../../../engine/shell/redact.ts'
 import { readAtMost, toText } from '../../../../engine/state/text-file.ts'
@@ -15,6 +16,7 @@ import { assertInSubmission, submissionFolder, tryRenderer } from '../../../../k
 import { findHiddenCause } from '../../../../kube/manifest/read/syntax.ts'
 import { readDocuments, readOrEmpty } from '../../read/declared-builds.ts'
 import { findExample, readEnvFile } from '../../read/env-file.ts'
+import { composeNames, composeOverrideNames } from '../../read/misnamed-files.ts'
 import { listProjectFiles } from '../../read/project.ts'
 
 type ByName<T> = Readonly<Record<string, T>>
@@ -111,9 +113,6 @@ export interface ComposeProject {
   readonly fromShell: readonly string[]
 }
 
-/** In the order in which Compose prefers them. */
-const fileNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
-
 const listComposeFiles = (root: string): readonly string[] =>
   listProjectFiles(root).filter(file => /^(docker-)?compose([.-].+)?\.ya?ml$/.test(basename(file)))
 
@@ -121,7 +120,7 @@ const listComposeFiles = (root: string): readonly string[] =>
 export function findComposeFiles(root: string): readonly string[] {
   if (process.env.COMPOSE_FILE) return process.env.COMPOSE_FILE.split(':').map(file => resolve(root, file))
   const all = listComposeFiles(root)
-  const usual = fileNames.flatMap(name => all.filter(file => basename(file) === name))
+  const usual = composeNames.flatMap(name => all.filter(file => basename(file) === name))
   const found = usual.length > 0 ? usual : all
   const depthOf = (file: string) => file.split('/').length
   const [first, ...others] = found.filter(file => found.every(other => depthOf(file) <= depthOf(other)))
@@ -134,7 +133,9 @@ export function findComposeFiles(root: string): readonly string[] {
       cause: [first, ...others].map(file => relative(root, file)).join(', '),
       next: `Choose one, by running the command with COMPOSE_FILE=${quote(relative(root, first))} before it.`,
     })
-  const override = fileNames.map(name => join(dirname(first), name.replace('.', '.override.'))).find(existsSync)
+  const override = composeOverrideNames.map(name => join(dirname(first), name)).find(existsSync)
+  // The conversion is written once, so a warning would come too late.
+  assertNotMisnamed(dirname(first), composeOverrideNames)
   return override && override !== first ? [first, override] : [first]
 }
 
@@ -157,6 +158,9 @@ export async function readCompose(files: readonly string[]): Promise<ComposeProj
   const cwd = dirname(file)
   for (const each of files) assertSmall(each)
   const envFile = join(cwd, '.env')
+  const misnamed = findMisnamed(cwd, ['.env'])
+  // A file `env` is often a template, or a script.
+  if (misnamed && basename(misnamed.path) !== 'env') throw misnamedError(misnamed)
   const fromFile = existsSync(envFile) ? readEnvFile(envFile) : {}
   const [program = '', ...command] = await findCompose(file)
   const config = (paths: readonly string[], flags: readonly string[], env: ByName<string> = {}) =>
