@@ -58,13 +58,6 @@ it('names no zone to a driver that has none', async () => {
   expect(calls('launch')).toEqual([expect.not.stringContaining('--zone')])
 })
 
-it('says how to enable the zone of an unavailable instance', async () => {
-  await convergePlan(provider().create())
-  Object.assign(here.standIn.fakeState.instances[instanceNameOf('cp')] ?? {}, { state: 'Unavailable', ipv4: [] })
-  const why = expect.stringContaining('multipass enable-zones zone1')
-  expect((await provider().find()).get('cp')).toEqual({ is: 'unknown', why })
-})
-
 it('predicts some answers of a missing instance, unless it has another release', () => {
   const containerd = ['cp', 'apt-packages', 'containerd.io'] as const
   expect(provider().pristine(...containerd)).toEqual({ is: 'absent' })
@@ -123,7 +116,10 @@ it.each(['Unknown', 'Unavailable', 'Frobnicating'])(
     simulate({ 'test-cp-00c0ffee': { state: was, ipv4: [] } })
     expect((await provider().find()).get('cp')).toEqual({
       is: 'unknown',
-      why: `Multipass reports its state as ${was.toLowerCase()}`,
+      why:
+        was === 'Unavailable'
+          ? 'its zone is disabled; run: multipass enable-zones zone1'
+          : `Multipass reports its state as ${was.toLowerCase()}`,
     })
     await expect(convergePlan(provider().create())).rejects.toMatchObject({ failure: { code: 'state-unknown' } })
     expect(calls('start')).toEqual([])
