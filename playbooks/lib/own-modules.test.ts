@@ -39,7 +39,11 @@ test('roles find andamio without a node_modules, and TypeScript loads from any f
 test.each([
   ['a syntax error', 'const path: = 1', /role\.ts:2:13/],
   ['an exception', "type Path =\n  | string\n\nconst path: Path = JSON.parse('{')", /role\.ts:5:\d+/],
-  ['an import without its ending', "import { path } from './paths'", /whole name, as in '\.\/helper\.ts'/],
+  [
+    'an import without its ending',
+    `import { path } from ${JSON.stringify('./paths')}`,
+    /whole name, as in '\.\/helper\.ts'/,
+  ],
 ])('%s in TypeScript is explained', async (_, declarations, expected) => {
   const { exit, stderr } = await plan('./typed', { 'typed/role.ts': role('typed', declarations), 'typed/paths.ts': '' })
   expect([exit, stderr]).toEqual([64, expect.stringMatching(expected)])
