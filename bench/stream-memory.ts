@@ -46,7 +46,9 @@ async function measure(title: string, run: (megabytes: number) => Promise<Sample
 async function measureBackup(): Promise<ScenarioResult> {
   const hosts = { cp: { groups: ['control-plane', 'cluster'] }, nfs: { groups: ['storage'] } }
   await writeFile(inventory, JSON.stringify({ lab: 'backup', provider: 'static', static: { sshConfig }, hosts }))
-  await defineEtcdHost(cp, sshConfig).prepare()
+  const { prepare, etcdctl } = defineEtcdHost(cp, sshConfig)
+  await prepare()
+  await etcdctl('put /registry/configmaps/kube-system/kubeadm-config founded')
   const archive = join(folder, 'backup.tar.age')
   return measure('backup', async megabytes => {
     await nfs.sh(sh`head -c ${megabytes * 1e6} /dev/urandom >/mnt/nfs-share/data`)
