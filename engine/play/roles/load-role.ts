@@ -8,6 +8,7 @@ import { AndamioError, usageError } from '../../errors.ts'
 import { enableTypeScript } from '../../process/module-hooks.mjs'
 import { inStrictMode } from '../../shell/placeholder.ts'
 import { expandHome } from '../../state/home.ts'
+import { toText } from '../../state/text-file.ts'
 import { playbookFailure, rolePackages } from '../ending/playbook-error.ts'
 import { type AnyRole, isDefinedRole } from './role.ts'
 
@@ -36,11 +37,15 @@ export async function loadRole(
       `relative to ${folder}, it is not a file, a folder with ${mainFiles.join(' or ')}, or an installed package`,
       'Correct the path, or install the package.',
     )
+  if (existsSync(file)) {
+    const bytes = readFileSync(file)
+    if (bytes.includes(0)) throw invalid('it is saved as UTF-16, which Node does not read', 'Save it as UTF-8.', file)
+    // Node would replace the letters of Latin-1 silently.
+    toText(bytes, file, { isJavaScript: true })
+  }
   if (/\.m?ts$/.test(file)) enableTypeScript()
   const { default: role } = await import(pathToFileURL(file).href).catch((error: NodeJS.ErrnoException) => {
     if (error instanceof AndamioError) throw error
-    if (existsSync(file) && readFileSync(file).includes(0))
-      throw invalid('it is saved as UTF-16, which Node does not read', 'Save it as UTF-8.', file)
     const line =
       error instanceof SyntaxError && file.endsWith('js') ? syntaxErrorLine(file) : playbookFailure(error)?.place
     throw invalid(error.message, adviceFor(error), line)
