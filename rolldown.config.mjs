@@ -12,11 +12,9 @@ export type { Role, RoleView } from './engine/play/roles/role.ts'
 export type { Step } from './engine/play/plays/step.ts'
 export type { Late } from './engine/resource/late.ts'
 export type { Resource, ResourceList } from './engine/resource/resource.ts'
-export type { About } from './lab/program/about.ts'
-export { labPlays } from './playbooks/lib/lab-plays.mjs'
-export { ageSecrets, askSecret, defineRole, resources, Secret, secretFile } from './lab/program/library.ts'
+export { ageSecrets, askSecret, defineRole, labPlays, resources, Secret, secretFile } from './lab/program/library.ts'
 export { playbook } from './playbooks/lib/playbook.mjs'
-export type { Steps } from './lab/program/steps.ts'
+export type { About, Steps } from './lab/program/steps.ts'
 `
 
 /** The options of resources and steps, which can be imported too. */
@@ -55,7 +53,7 @@ const declares = (code, name) =>
   new RegExp(`^(export )?(declare )?(class|const|function|interface|namespace|type) ${name}[ <(:]`, 'm').test(code)
 
 /** For the bundler's names whose plain form is taken, or says nothing. */
-const renamed = { index_d_exports: 'catalogue', registry$1: 'registryApi' }
+const renamed = { index_d_exports: 'catalogue', registry$1: 'registryApi', roles_d_exports: 'shippedRoles' }
 
 /** The bundler numbers a name that any parameter has too, and calls a module `NAME_d_exports`. Errors would show both. */
 function withPlainNames(code) {

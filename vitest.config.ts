@@ -1,7 +1,7 @@
 import { defineConfig } from 'vitest/config'
 
 export const testedFolders =
-  'engine kube lab mirror providers roles systems playbooks scripts images bench release'.split(' ')
+  'engine kube lab mirror providers roles systems playbooks scripts images bench course'.split(' ')
 
 // Unit and integration tests only: `*.test.ts` beside what they test. End-to-end tests live in test/ and are run by
 // `npm run e2e -- NAME`, because they boot hosts and take minutes.

@@ -8,6 +8,7 @@ import { findCycles } from './testing/cycles.ts'
 /** Allowed imports between top folders. A folder may always import itself. */
 const folders: Readonly<Record<string, readonly string[]>> = {
   playbooks: ['lab', 'systems', 'roles', 'providers', 'mirror', 'kube', 'engine', 'images'],
+  course: ['lab', 'systems', 'roles', 'providers', 'mirror', 'kube', 'engine', 'images'],
   lab: ['systems', 'roles', 'providers', 'mirror', 'kube', 'engine', 'images'],
   systems: ['roles', 'kube', 'engine', 'images'],
   roles: ['kube', 'engine', 'images'],
@@ -18,13 +19,13 @@ const folders: Readonly<Record<string, readonly string[]>> = {
   images: ['engine'],
 }
 /** Programs and tests that use these folders, and that no folder may import. */
-const around = ['scripts', 'test', 'bench', 'release']
+const around = ['scripts', 'test', 'bench']
 
 /** The order inside folders: each part may import those before it. No part may import the engine's `report`. */
 const orders: Readonly<Record<string, string>> = {
   engine: 'shell state pki process archive connection resource resources inventory provider play',
   kube: 'api nodes registry images manifest systems kubeadm control-plane backup upgrade checks faults',
-  lab: 'identity state apps apps/read inventory apps/check apps/draft daemons steps apps/observe apps/deploy commands program',
+  lab: 'identity state apps apps/read inventory apps/check apps/draft daemons steps checks apps/observe apps/deploy commands program',
 }
 /** The order inside `engine/play`. Its tests run whole playbooks, and may import any part. */
 const playOrder = 'arguments locks context.ts ending roles consent secrets run plays steps playbook.ts'.split(' ')
@@ -39,6 +40,9 @@ const base = [
   'engine/testing/needs.ts',
   'engine/testing/scratch.ts',
 ]
+
+/** The only files of the core that name the course material. */
+const courseLists = ['lab/course.ts', 'lab/program/commands.mjs']
 
 const LONGEST = 500
 
@@ -55,14 +59,17 @@ function wrong(from: string, to: string): string | undefined {
   const [otherFolder, otherLayer] = partOf(to)
   if (!(otherFolder in folders) && !around.includes(otherFolder)) return undefined // a package, package.json
   const mayGuess =
-    layer === 'apps/draft' || from === 'scripts/init-program.ts' || folder === 'test' || isTest({ path: from })
+    layer === 'apps/draft' || from === 'lab/commands/init/init.ts' || folder === 'test' || isTest({ path: from })
   if (otherLayer === 'apps/draft' && !mayGuess) return 'only init may guess'
   if (around.includes(folder)) return undefined
+  if (courseLists.includes(from) && otherFolder === 'course') return undefined
+  if (from.startsWith('course/systems/') && otherFolder === 'lab' && !isTest({ path: from }))
+    return 'a system may not import lab'
   if (folder !== otherFolder) {
     // Tests take real systems, inventories and playbooks as their input.
     const isAllowed =
       folders[folder]?.includes(otherFolder) ||
-      (isTest({ path: from }) && (folder !== 'engine' || otherFolder === 'scripts'))
+      (isTest({ path: from }) && (folder !== 'engine' || to.startsWith('lab/commands/import-ansible/')))
     return isAllowed ? undefined : `${folder} may not import ${otherFolder}`
   }
   if ([from, to].every(path => path.startsWith('engine/play/'))) return wrongInPlay(from, to)
@@ -122,10 +129,16 @@ describe('the source tree', () => {
     expect(wrong('lab/apps/draft/entries.ts', 'lab/apps/deploy/apps.ts')).toBe(
       'apps/draft is a lower layer than apps/deploy',
     )
-    for (const from of ['lab/apps/deploy/apps.ts', 'lab/commands/grade/class/blame.ts', 'scripts/grade-program.ts'])
+    for (const from of [
+      'lab/apps/deploy/apps.ts',
+      'course/commands/grade/class/blame.ts',
+      'course/commands/grade/grade.ts',
+    ])
       expect(wrong(from, 'lab/apps/draft/entries.ts')).toBe('only init may guess')
+    expect(wrong('lab/commands/status/status.ts', 'course/commands/drill/drill.ts')).toBe('lab may not import course')
+    expect(wrong('course/systems/raft/system.ts', 'lab/course.ts')).toBe('a system may not import lab')
     expect(wrong('kube/versions.ts', 'roles/base/role.ts')).toBe('kube may not import roles')
-    expect(wrong('roles/base/role.ts', 'systems/raft/system.ts')).toBe('roles may not import systems')
+    expect(wrong('roles/base/role.ts', 'course/systems/raft/system.ts')).toBe('roles may not import course')
     expect(wrong('engine/play/run/run.test.ts', 'providers/ec2/lab.ts')).toBe('engine may not import providers')
     expect(wrong('engine/report/pretty.ts', 'engine/play/plays/play.ts')).toBe(
       'reporters import events and nothing else',
@@ -140,16 +153,28 @@ describe('the source tree', () => {
   it('has systems in systems/NAME, and no role there', () => {
     const defining = (call: string) =>
       sources
-        .filter(source => /^(roles|systems)\//.test(source.path) && !isTest(source) && code(source.text).includes(call))
+        .filter(
+          source =>
+            /^(roles|systems|course\/systems)\//.test(source.path) &&
+            !isTest(source) &&
+            code(source.text).includes(call),
+        )
         .map(({ path }) => path)
     const systems = defining('export default defineSystem(')
-    expect(systems.filter(path => !/^systems\/[^/]+\/system\.ts$/.test(path))).toEqual([])
-    expect(sources.find(({ path }) => path === 'lab/inventory/systems.ts')?.imports.toSorted()).toEqual(systems.sort())
+    expect(systems.filter(path => !/^(course\/)?systems\/[^/]+\/system\.ts$/.test(path))).toEqual([])
+    const lists = sources.filter(({ path }) => ['lab/inventory/systems.ts', 'lab/course.ts'].includes(path))
+    expect(lists.flatMap(({ imports }) => imports.filter(path => systems.includes(path))).sort()).toEqual(
+      systems.sort(),
+    )
     expect(defining('defineRole(').filter(path => path.startsWith('systems/'))).toEqual([])
   })
 
   it('has no import cycles, not even for types', () => {
-    expect(findCycles(new Map(sources.map(({ path, imports }) => [path, imports])))).toEqual([])
+    // lab/course.ts loads these checks only when `verify` runs.
+    const edges = sources.map(
+      ({ path, imports }) => [path, imports.filter(to => to !== 'course/command-checks.ts')] as const,
+    )
+    expect(findCycles(new Map(edges))).toEqual([])
   })
 
   it('detects direct and indirect import cycles', () => {
@@ -211,7 +236,7 @@ describe('the source tree', () => {
     const explained = [...text.matchAll(/^## ([a-z0-9-]+)$/gm)].map(([, name = '']) => name)
     const used = new Set<string>()
     for (const source of sources) {
-      if (isTest(source) || /^(test|bench|release|scripts(?!\/ansible))\//.test(source.path)) continue
+      if (isTest(source) || /^(test|bench|scripts)\//.test(source.path)) continue
       for (const [, name = ''] of code(source.text).matchAll(/\bcode: '([a-z][a-z0-9-]+)'/g)) used.add(name)
     }
     expect([...used].filter(name => !explained.includes(name))).toEqual([])

@@ -7,7 +7,7 @@ import { exitMeanings, sharedFlags } from '../engine/play/arguments/option-list.
 const cwd = fileURLToPath(new URL('..', import.meta.url))
 const readHelp = (...args: string[]): string =>
   execFileSync(process.execPath, ['playbooks/lib/cli.mjs', 'help', ...args], { cwd, encoding: 'utf8' }).replace(
-    /npx zx \w+\/([\w-]+)\.mjs/g,
+    /npx zx playbooks\/(\w+)\.mjs/g,
     'npx andamio $1',
   )
 

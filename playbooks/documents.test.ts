@@ -30,6 +30,7 @@ test('every link between pages leads to a file and a heading that exist', () => 
 
 test('every page that a message, a comment or an inventory names exists', () => {
   const folders = [
+    'course',
     'engine',
     'inventory',
     'kube',
@@ -43,8 +44,8 @@ test('every page that a message, a comment or an inventory names exists', () => 
   ]
   const named = folders
     .flatMap(folder => list(`${folder}/`, true))
-    // The transcript's script names the page that it writes, and tests invent pages.
-    .filter(name => /\.(ts|mjs|yaml)$/.test(name) && !/\.test\.ts$|\/fixtures\/|^scripts\/transcript/.test(name))
+    // Tests invent pages.
+    .filter(name => /\.(ts|mjs|yaml)$/.test(name) && !/\.test\.ts$|\/fixtures\//.test(name))
     .flatMap(file => (read(file).match(/\bdocs\/[\w/-]+\.md(#[\w-]+)?/g) ?? []).map(path => ({ file, path })))
   expect(named.length).toBeGreaterThan(50)
   expect(named.filter(({ path }) => !exists(new URL(path, project)))).toEqual([])

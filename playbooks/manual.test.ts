@@ -1,12 +1,9 @@
 // Gives every andamio command in the manual's code blocks to the parser of that command.
 import { readdirSync, readFileSync } from 'node:fs'
-import { Command } from 'commander'
-import { expect, test, vi } from 'vitest'
-import { optionsOf, parsedOrThrow } from '../engine/play/arguments/options.ts'
-import { readArguments } from '../engine/play/arguments/read-arguments.mjs'
+import { expect, test } from 'vitest'
+import { optionsOf } from '../engine/play/arguments/options.ts'
 import { readOptions } from '../engine/play/arguments/read-options.mjs'
-import { commandsByName } from '../lab/program/commands.mjs'
-import { importDefinition } from '../lab/testing/in-process.ts'
+import { loadCommand } from '../lab/program/commands.mjs'
 
 const project = new URL('../', import.meta.url)
 const list = (folder: string, recursive: boolean) =>
@@ -36,29 +33,16 @@ function splitArguments(text: string): readonly string[] {
   return words.slice(0, end < 0 ? undefined : end).map(word => word.replace(/(['"])(.*?)\1/g, '$2'))
 }
 
-/** A script builds its parser when it is called, and `--help` does nothing else. */
-async function findParser(program: string): Promise<Command> {
-  const exported = Object.entries<(args: string[]) => Promise<number>>(await import(new URL(program, project).href))
-  const [, main] = exported.find(([name]) => name.endsWith('Program')) ?? expect.unreachable(`${program} has no main`)
-  const [parse, write] = [vi.spyOn(Command.prototype, 'parse'), vi.spyOn(process.stdout, 'write').mockReturnValue(true)]
-  await main(['--help']).finally(() => write.mockRestore())
-  return parse.mock.contexts.at(-1) as Command
-}
-
 /** Throws what a user would be told. */
 async function parse(line: string): Promise<void> {
   const [, command, name = command ?? '', rest = ''] = start.exec(line) ?? []
   // A command that takes any arguments would accept its explanation.
   if (/\S {2,}[^\s#]/.test(line.replace(/ #.*/, ''))) throw new Error('its explanation needs a #')
   if (!start.test(line) || ['help', '--help', '--version'].includes(name)) return
-  const { program } = commandsByName.get(name) ?? expect.unreachable(`there is no command ${name}`)
+  const about = await loadCommand(name)
   const args = splitArguments(rest)
   if (args.includes('--help')) return
-  if (program) parsedOrThrow(readArguments(await findParser(program), args), name)
-  else {
-    const [, about] = await importDefinition(name)
-    optionsOf(name, readOptions(name, args, about), about)
-  }
+  optionsOf(name, readOptions(name, args, about), about)
 }
 
 test('every command in the manual can be pasted', async () => {

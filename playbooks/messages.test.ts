@@ -12,7 +12,7 @@ const textOf = (...folders: readonly string[]): string =>
     .map(file => readFileSync(join(root, file), 'utf8'))
     .join('\n')
 const all = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map(([, found]) => found as string)
-const product = textOf('engine', 'kube', 'lab', 'playbooks', 'providers', 'roles', 'systems')
+const product = textOf('course', 'engine', 'kube', 'lab', 'playbooks', 'providers', 'roles', 'systems')
 
 test('every systemd unit in a message is one that a role runs', () => {
   const units = new Set(all(textOf('roles'), /systemdUnit\(\{\s*name: '([^']+)'/g))

@@ -6,6 +6,7 @@ import { runForText, type TextResult } from '../engine/process/testing/children.
 import type { RunEnd, RunStart } from '../engine/report/events.ts'
 import { suiteNeeds } from '../engine/testing/needs.ts'
 import { useSharedFolder } from '../engine/testing/scratch.ts'
+import { commands } from '../lab/program/commands.mjs'
 import { eventsOf } from '../lab/testing/events-of.ts'
 import { writeUniqueInventory } from '../lab/testing/own-inventory.ts'
 
@@ -95,20 +96,24 @@ describe('the first run on a bare machine', () => {
 
   const helpOf = new Map<string, string>()
   beforeAll(async () => {
-    const all = playbooks.map(name => [name, join(project, 'playbooks', `${name}.mjs`)])
-    const script = `for (const [name, file] of ${JSON.stringify(all)}) {
-      process.argv = ['node', file, '--help']
+    const script = `const { command } = await import('./playbooks/lib/playbook.mjs')
+    for (const name of ${JSON.stringify([...commands.keys()])}) {
+      process.argv = ['node', 'andamio', '--help']
       process.stdout.write('\\0' + name + '\\0')
-      await import(file)
+      await command(name)
     }`
     const { stdout } = await node(noLoader, '--input-type=module', '--eval', script)
     const [, ...parts] = stdout.split('\0')
     for (let i = 0; i < parts.length; i += 2) helpOf.set(parts[i] ?? '', parts[i + 1] ?? '')
   })
 
-  it.each(playbooks)('%s --help needs no TypeScript', playbook => {
+  it('no --help needs TypeScript', () => {
+    expect([...commands.keys()].filter(name => !helpOf.get(name)?.includes('Exit codes:'))).toEqual([])
+  })
+
+  it.each(playbooks)('%s --help lists its exit codes', playbook => {
     const stdout = helpOf.get(playbook) ?? ''
-    expect(stdout).toMatch(new RegExp(`Examples:\n  npx zx playbooks/${playbook}\\.mjs`))
+    expect(stdout).toMatch(new RegExp(`Examples:\n  npx (zx playbooks/|andamio )${playbook}`))
     const ends = [...stdout.matchAll(/^ +(\d+) {2}\S/gm)].map(([, status]) => Number(status))
     expect(ends).toEqual(expect.arrayContaining([0, 64, 70, 130]))
     // The help lists 2 and 3 only with --check, and 75 only for playbooks that take the lock.

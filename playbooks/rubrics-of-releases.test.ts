@@ -3,8 +3,8 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { expect, test } from 'vitest'
-import { collectResults } from '../lab/commands/grade/collect.ts'
-import { loadRubric } from '../lab/commands/grade/rubric.ts'
+import { collectResults } from '../course/commands/grade/collect.ts'
+import { loadRubric } from '../course/commands/grade/rubric.ts'
 import { fixtureOf, listReleasesWith } from '../lab/testing/releases.ts'
 
 /** No cell of these files has a comma. Later releases may add columns. */

@@ -6,7 +6,7 @@ import { describe, expect, test } from 'vitest'
 import type { Change, Event, Failure, HostCount, Loss } from '../engine/report/events.ts'
 import type { System, Use } from '../kube/systems/system.ts'
 import { upstreamVars } from '../kube/upstream.ts'
-import * as systems from '../lab/inventory/systems.ts'
+import { systemsByKey as systems } from '../lab/inventory/lab-systems.ts'
 import * as vocabulary from '../lab/program/vocabulary.ts'
 import { fixtureOf, listReleasesWith } from '../lab/testing/releases.ts'
 import { parseCommands, parseHelp, readCheckSources, readErrorCodes, type Surface } from '../lab/testing/surface.ts'
@@ -35,11 +35,11 @@ const missing = (wanted: readonly string[], there: Iterable<string>) => {
   return wanted.filter(name => !found.has(name))
 }
 
-test('every word is on the page of playbooks, but for `ownRoles`, which `labPlays` reads', () => {
+const words = [...Object.keys(vocabulary), 'phases']
+
+test('every word is on the page of playbooks', () => {
   const page = readFileSync(`${project}/docs/reference/playbooks.md`, 'utf8')
-  expect(Object.keys(vocabulary).filter(word => !new RegExp(`\`(words.)?${word}[(\`]`).test(page))).toEqual([
-    'ownRoles',
-  ])
+  expect(words.filter(word => !new RegExp(`\`(words.)?${word}[(\`]`).test(page))).toEqual([])
 })
 
 describe.each(listReleasesWith('surface.json'))('release %s', release => {
@@ -49,7 +49,9 @@ describe.each(listReleasesWith('surface.json'))('release %s', release => {
   test.each(Object.entries(recorded.programs))(
     '%s still has its recorded arguments, options and exit codes',
     async (file, program) => {
-      const help = await runNode(file, '--help')
+      // The manual names two playbooks. The other recorded files are commands.
+      const command = /^(?:playbooks|scripts)\/(?!up\.|down\.)([\w-]+)\.mjs$/.exec(file)?.[1]
+      const help = await runNode(...(command ? ['playbooks/lib/cli.mjs', command] : file.split(' ')), '--help')
       const { options, exits } = parseHelp(help)
       // A flag may gain a short form.
       expect(missing(program.options, [...options, ...options.map(flags => flags.replace(/^-\w, /, ''))])).toEqual([])
@@ -59,7 +61,7 @@ describe.each(listReleasesWith('surface.json'))('release %s', release => {
   )
 
   test('playbooks still have the recorded words, roles, variables and defaults', () => {
-    expect(missing(recorded.words, Object.keys(vocabulary))).toEqual([])
+    expect(missing(recorded.words, words)).toEqual([])
     expect(missing(recorded.resources, Object.keys(vocabulary.resources))).toEqual([])
     expect(vocabulary.roles).toMatchObject(recorded.roles)
     expect(upstreamVars).toMatchObject(recorded.upstream)

@@ -1,43 +1,13 @@
 #!/usr/bin/env zx
-// Builds the lab, or brings it back to what the inventory says.
-// roles.nfsServer is roles/nfs-server/role.ts, and so on; etcdSnapshotStore is beside etcdSnapshots. The phases are in
-// lab/program/phases.ts. `on: 'cluster'` is a group of hosts; `on: cluster`, without quotes, is the Kubernetes API.
+// Builds the lab, or brings it back to what the inventory says. `up --app`, `restore`, `status` and `drift` select
+// their steps from this list too. Each stage lists its steps in lab/program/stages.ts, and roles.nfsServer is
+// roles/nfs-server/role.ts. `on: 'cluster'` is a group of hosts; `on: cluster`, without quotes, is the Kubernetes API.
 import { command } from './lib/playbook.mjs'
-import { upSteps } from './lib/up-variants.mjs'
 
-/** @type {import('../lab/program/words.ts').Plays} status, drift, doctor and restore use these plays too. */
-export const buildLab = ({ play, parallel, inOrder, readingAhead, roles, cluster, registry, thisMachine, phases }) => [
-  phases.preflight(), // checks this machine and the inventory; compiles mirror/, if the lab needs it
-  phases.createHosts(), // see providers/
-  play('Prepare every host', { on: 'all', roles: [roles.base] }),
-  phases.surveyLab(), // whether a cluster exists, and whether its data is intact
-  // Reads the state for all these plays at once, which saves round trips.
-  readingAhead(
-    parallel(
-      inOrder(
-        play('Export shared storage', {
-          on: 'storage',
-          roles: [roles.nfsServer, roles.etcdSnapshotStore, roles.registry, roles.loadBalancer, roles.nameServer],
-        }),
-        play('Push images', { on: registry, roles: [roles.images] }),
-      ),
-      phases.buildCluster({
-        prepare: prepareNodes({ play, roles }),
-        init: play('Start the control plane', { on: 'control-plane', roles: [roles.controlPlane] }),
-        network: play('Connect the pods', { on: cluster, roles: [roles.flannel] }),
-        join: play('Join the workers', { on: 'workers', roles: [roles.kubelet, roles.worker, roles.localStorage] }),
-      }),
-    ),
-    phases.retireHosts(), // those that the inventory no longer has; also old builds
-    play('Apply manifests in order', { on: cluster, roles: [roles.addons, roles.manifests] }),
-  ),
-  play('Write client credentials', { on: thisMachine, roles: [roles.clients] }),
-  phases.finish(), // the inventory's own roles, and a check of the control plane
-]
-
-/** @param {Pick<import('../lab/program/words.ts').Words, 'play' | 'roles'>} words A restore performs this play earlier. */
-export const prepareNodes = ({ play, roles }) =>
-  play('Prepare the cluster nodes', {
+/** @type {import('../lab/program/lab-plays.ts').Plays} */
+export default ({ play, parallel, inOrder, readingAhead, stages, roles, cluster, registry, thisMachine }) => {
+  // Installs containerd, kubeadm and nfs-common.
+  const prepareNodes = play('Prepare the cluster nodes', {
     on: 'cluster',
     roles: [
       roles.containerd,
@@ -50,27 +20,63 @@ export const prepareNodes = ({ play, roles }) =>
     ],
   })
 
-// lib/lab-plays.mjs imports this file for its plays alone.
-if (!import.meta.url.endsWith('?plays'))
-  await command('up', {
-    details: 'Creates hosts, makes them a Kubernetes cluster, pushes images, and applies manifests.',
-    extraOptions: [
-      { flags: '--app <name>', help: 'on a lab that runs: build, apply and prune only this app' },
-      { flags: '--watch', help: "with --app: do it again whenever one of the app's files changes" },
-      {
-        flags: '--update',
-        help: "give an existing lab this release's kernel and images; Kubernetes keeps its version",
-      },
-    ],
-    editLoop: true,
-    examples: [
-      '                       build the lab of the default inventory',
-      '--check --diff         what would change, and nothing is changed',
-      '--check --out FILE     save the plan; apply it later with --plan FILE',
-      "--limit workers        these hosts alone; manifests only with the control plane, images with the registry's host",
-      '--app shop --watch     rebuild and redeploy one app at every edit',
-      '--inventory my.yaml    another inventory',
-    ],
-    // upSteps adds the closing hints, and has the shorter lists for --app and for labs without a cluster.
-    steps: upSteps(buildLab),
-  })
+  return [
+    stages.prepareApps(), // checks their files, and runs their `prebuild`
+    stages.checkState(),
+    stages.askFirst(), // about costs and losses
+    stages.prepareSources(), // builds mirror/, if the lab needs it
+
+    stages.createHosts(),
+    play('Prepare every host', { on: 'all', roles: [roles.base] }),
+    stages.servePackages(),
+    stages.restoreData(prepareNodes), // only in `restore`
+    stages.surveyCluster(),
+    stages.applyEarlyRoles(),
+
+    // Reads the state for all these plays at once, which saves round trips.
+    readingAhead(
+      parallel(
+        inOrder(
+          play('Export shared storage', {
+            on: 'storage',
+            roles: [roles.nfsServer, roles.etcdSnapshotStore, roles.registry, roles.loadBalancer, roles.nameServer],
+          }),
+          play('Push images', { on: registry, roles: [roles.images] }), // builds them first
+        ),
+        inOrder(
+          stages.startControlPlane({
+            prepare: prepareNodes,
+            init: play('Start the control plane', { on: 'control-plane', roles: [roles.controlPlane] }), // kubeadm init
+          }),
+          stages.joinNodes({
+            network: play('Connect the pods', { on: cluster, roles: [roles.flannel] }),
+            join: play('Join the workers', { on: 'workers', roles: [roles.kubelet, roles.worker, roles.localStorage] }),
+          }),
+          stages.upgradeNodes(),
+          stages.settleCluster(),
+        ),
+      ),
+      stages.updateKubeconfig(),
+      stages.keepAddresses(), // of LoadBalancers
+      stages.askToAdopt(), // objects that were made with kubectl
+      stages.publishImages(), // to a registry outside the lab
+      stages.nameImages(),
+      stages.retireHosts(
+        play('Restrict the NFS export to the remaining nodes', { on: 'storage', roles: [roles.nfsServerNarrowed] }),
+      ),
+      stages.removeOldBuilds(),
+      stages.createCredentials(),
+      stages.prepareVolumes(),
+      play('Apply manifests in order', { on: cluster, roles: [roles.addons, roles.manifests] }),
+    ),
+
+    play('Write client credentials', { on: thisMachine, roles: [roles.clients] }),
+    stages.cleanUp(),
+    stages.applyOwnRoles(),
+    stages.installTools(),
+    stages.awaitService(),
+  ]
+}
+
+// The command, in lab/commands/up/, imports this file for its plays, and ends with the verdict on the apps.
+if (!import.meta.url.endsWith('?plays')) await command('up')

@@ -1,8 +1,8 @@
 /** An input for each limit of docs/reference/inventory.md#size-limits, in any size. */
 import { truncateSync } from 'node:fs'
 import { join } from 'node:path'
+import { resultFormat } from '../../course/commands/grade/result.ts'
 import type { Files } from '../../engine/testing/files.ts'
-import { resultFormat } from '../../lab/commands/grade/result.ts'
 import { andamio, playSite, siteOf } from '../sandbox.ts'
 
 export interface Input {

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 
 export const root = fileURLToPath(new URL('../..', import.meta.url))
 
-const folders = 'playbooks lab systems roles providers mirror kube engine images scripts test bench release'.split(' ')
+const folders = 'playbooks lab systems roles providers mirror kube engine images scripts test bench course'.split(' ')
 
 export interface Source {
   readonly path: string
@@ -29,7 +29,7 @@ export const sources: readonly Source[] = await readSources()
  * An allowed file without a match is reported too, so that the list stays true.
  */
 export function findBypasses(pattern: RegExp, allowed: Readonly<Record<string, string>>): string[] {
-  const product = sources.filter(source => !isTest(source) && !/^(test|bench|release|images)\//.test(source.path))
+  const product = sources.filter(source => !isTest(source) && !/^(test|bench|scripts|images)\//.test(source.path))
   const matches = product.flatMap(({ path, text }) =>
     code(text)
       .split('\n')

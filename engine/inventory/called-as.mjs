@@ -1,7 +1,7 @@
 // @ts-check
 // Plain JavaScript, because `--help` needs it before TypeScript is loaded.
-import { existsSync, realpathSync } from 'node:fs'
-import { basename, delimiter, dirname, extname, join, relative, resolve } from 'node:path'
+import { existsSync } from 'node:fs'
+import { delimiter, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
@@ -12,6 +12,12 @@ export const installed = /[\\/]node_modules[\\/]/.test(root)
 /** Set by the command `andamio`. A global, because the bundle has its own copy of this module. */
 export const launcher = Symbol.for('andamio.launcher')
 
+/** Set by a user's playbook to its name. */
+export const ownPlaybook = Symbol.for('andamio.playbook')
+
+/** The command `andamio`. */
+export const cliFile = join(root, 'playbooks/lib/cli.mjs')
+
 /** The programs that `andamio env` puts on the PATH. */
 export const programsFolder = join(root, 'playbooks/terminal/bin')
 
@@ -20,21 +26,21 @@ export const isOnPath = () =>
   Reflect.get(globalThis, launcher) === 'andamio' || (process.env.PATH ?? '').split(delimiter).includes(programsFolder)
 
 /**
- * Returns the command that starts a playbook or a script, without arguments, so that the user can copy it: `npx andamio
+ * Returns the command that starts a command or a playbook, without arguments, so that the user can copy it: `npx andamio
  * up` if that was typed or from a package, `npx zx playbooks/up.mjs` in a checkout, `node site.mjs` for a user's own playbook.
  * @param {string} name
  * @param {readonly string[]} argv
  */
 export function calledAs(name, argv = process.argv) {
   const { runner, file } = programIn(argv)
-  const ours = ['playbooks', 'scripts'].map(folder => join(root, folder, `${name}.mjs`)).find(path => existsSync(path))
-  const own = basename(file, extname(file)) === name && !isOurs(file)
-  if (own || ours === undefined) return `${runner} ${word(fromHere(file))}`
+  if (Reflect.get(globalThis, ownPlaybook) === name) return `${runner} ${word(fromHere(file))}`
   if (isOnPath()) return `andamio ${name}`
   if (installed || launcher in globalThis) return `npx andamio ${name}`
-  // From another folder, npx would ask the registry for zx.
-  const path = fromHere(ours)
-  return `${path.startsWith('..') ? 'node' : 'npx zx'} ${word(path)}`
+  // From outside the checkout, npx would ask the registry for zx or andamio.
+  const isInside = join(process.cwd(), '/').startsWith(root)
+  const playbook = join(root, 'playbooks', `${name}.mjs`)
+  if (existsSync(playbook)) return `${isInside ? 'npx zx' : 'node'} ${word(fromHere(playbook))}`
+  return isInside ? `npx andamio ${name}` : `node ${word(fromHere(cliFile))} ${name}`
 }
 
 /**
@@ -47,12 +53,6 @@ export function programIn(argv = process.argv) {
   const found = zx ? argv.findIndex((argument, at) => at > 1 && /\.[cm]?[jt]s$/.test(argument)) : 1
   const at = found < 0 ? 1 : found
   return { runner: zx ? 'npx zx' : 'node', file: argv[at] ?? '', args: argv.slice(at + 1) }
-}
-
-/** @param {string} file */
-function isOurs(file) {
-  const folder = dirname(resolve(file))
-  return folder.startsWith(root) || (existsSync(folder) && realpathSync(folder).startsWith(root))
 }
 
 /** @param {string} file */

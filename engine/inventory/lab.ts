@@ -68,6 +68,8 @@ export interface LabHosts {
   readonly protect?: boolean
   /** `up` prepares the hosts, and leaves the cluster to the user. */
   readonly manualCluster?: true
+  /** The file of the lab's own playbook, as it is written. */
+  readonly playbook?: string
   /** Every host of the lab, even with `--limit`: roles need the whole lab, e.g. to keep export lists complete. */
   readonly hosts: readonly InventoryHost[]
   /** Names of the hosts that match `--limit`, by default all: plays run only on these. */

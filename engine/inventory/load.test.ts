@@ -90,7 +90,7 @@ describe('loading', () => {
     await expect(load('./labs')).rejects.toMatchObject({ failure: { next: expect.stringContaining('labs/own.yaml') } })
     await mkdir(join(cwd, 'labs', 'group_vars'))
     await expect(load('./labs')).rejects.toMatchObject({
-      failure: { next: expect.stringContaining('scripts/import-ansible.mjs ./labs --out my.yaml') },
+      failure: { next: expect.stringContaining('andamio import-ansible ./labs --out my.yaml') },
     })
   })
 

@@ -110,6 +110,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
     source: inventory.source,
     ...(inventory.mirror && { mirror: inventory.mirror }),
     ...(inventory.protect !== undefined && { protect: inventory.protect }),
+    ...(inventory.playbook !== undefined && { playbook: inventory.playbook }),
     ...(inventory.manualCluster && { manualCluster: inventory.manualCluster }),
     hosts,
     selected: names,

@@ -71,6 +71,7 @@ export function schemaFor(provider: ProviderName | undefined) {
     roles: rolesField,
     default: z.literal(true, { error: 'true (or omit the key)' }).optional(),
     protect: z.boolean({ error: 'true or false' }).optional(),
+    playbook: z.string({ error: 'a file, such as site.mjs' }).min(1, { error: 'a file, such as site.mjs' }).optional(),
     manualCluster: z.literal(true, { error: 'true (or omit the key)' }).optional(),
     apps: apps.optional(),
     systems: listOf('folders of systems, such as ~/kv', text).default([]),

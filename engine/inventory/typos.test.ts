@@ -103,8 +103,8 @@ const fixture = async (path: string) => decodeTextFile(await readFile(new URL(`f
 const plan = '{\n  "format": "andamio-plan/1",\n  "lab": "own"\n}\n'
 
 it.each([
-  ['an Ansible inventory', fixture('from-ansible/hosts.ini'), /scripts\/import-ansible\.mjs lab\.yaml --out my\.yaml/],
-  ['an Ansible inventory in YAML', fixture('from-ansible/hosts.yaml'), /scripts\/import-ansible\.mjs lab\.yaml --out/],
+  ['an Ansible inventory', fixture('from-ansible/hosts.ini'), /andamio import-ansible lab\.yaml --out my\.yaml/],
+  ['an Ansible inventory in YAML', fixture('from-ansible/hosts.yaml'), /andamio import-ansible lab\.yaml --out/],
   ['a plan', plan, /--plan lab\.yaml/],
   ['an ssh_config file', 'Host web\n  HostName 192.0.2.1\n', /sshConfig/],
   ['a manifest', 'apiVersion: v1\nkind: Config\n', /begins with lab/],

@@ -30,7 +30,7 @@ interface Playbook {
    * For a playbook that only reads. `drift`: unknown state counts as a difference, too. `findings`: changes that would
    * be made do not count.
    */
-  readonly tells?: 'drift' | 'findings' | undefined
+  readonly report?: 'drift' | 'findings' | undefined
   /** Called once the hosts have been found, before any is created. */
   readonly foldRuleFor?: (run: Run) => FoldRule
   /** Called if a host or a step has failed, to name the ways back to a working lab. */
@@ -205,12 +205,12 @@ class Execution {
   }
 
   async performSteps(run: Run, located: LocatedLab): Promise<ExitCode> {
-    const { steps, tells, build } = this.#playbook
+    const { steps, report, build } = this.#playbook
     run.playbook = this.#playbook
     for (const step of steps.filter(step => step.offline)) await step.perform(run)
     const accessError = run.options.check && build ? await run.provider.assumeNewIfInaccessible?.() : undefined
     // A playbook that reports findings lists a name conflict as a finding instead.
-    if (this.#needsLab && tells !== 'findings') await run.hosts.refuseNameConflict()
+    if (this.#needsLab && report !== 'findings') await run.hosts.refuseNameConflict()
     await run.hosts.find()
     run.foldRule = this.#playbook.foldRuleFor?.(run)
     requireExcludedHostsRunning(run, steps)
@@ -353,11 +353,12 @@ const concurrentRunWarning = (holder: Holder): Parameters<Emit>[0] => {
   }
 }
 
-function exitCodeOf(run: Run, { tells }: Playbook): ExitCode {
+function exitCodeOf(run: Run, { report }: Playbook): ExitCode {
   const counts = [...run.results.counts.values()]
   if (counts.some(count => count.failed > 0)) return exitCode.failed
-  if (!run.options.check || tells === 'findings') return exitCode.done
-  if (counts.some(count => count.unknown > 0)) return tells === 'drift' ? exitCode.changesFound : exitCode.unknownsFound
+  if (!run.options.check || report === 'findings') return exitCode.done
+  if (counts.some(count => count.unknown > 0))
+    return report === 'drift' ? exitCode.changesFound : exitCode.unknownsFound
   return counts.some(count => count.changed > 0) ? exitCode.changesFound : exitCode.done
 }
 
@@ -383,7 +384,9 @@ function countsOf({ results: { counts }, hosts: { apis }, lab }: Run): Pick<RunE
       }),
     )
   const names = [...new Set([...listed, ...counts.keys()])]
-  const others = pick(names.filter(name => !isHost(name)))
+  // Parallel plays may reach their targets in any order.
+  const apiNames = names.filter(name => apis.has(name) && !isHost(name)).sort()
+  const others = pick([...names.filter(name => name === sharedTarget && !isHost(name)), ...apiNames])
   return { hosts: pick(names.filter(isHost)), ...(Object.keys(others).length > 0 ? { others } : {}) }
 }
 

@@ -77,11 +77,12 @@ export async function bundleOf(program) {
  * Loads a main file of a program: from the bundle, or from its source without one.
  * @param {string | undefined} bundle
  * @param {string} entry
+ * @param {string} command
  */
-export async function load(bundle, entry) {
+export async function load(bundle, entry, command = basename(process.argv[1] ?? '')) {
   provideAndamio()
   if (bundle !== undefined) {
-    if (!scripts.has(bundle)) scripts.set(bundle, runScript(bundle))
+    if (!scripts.has(bundle)) scripts.set(bundle, runScript(bundle, command))
     return scripts.get(bundle)?.[entry]?.()
   }
   if (installed || !process.features.typescript) enableTypeScript()
@@ -91,11 +92,13 @@ export async function load(bundle, entry) {
 /**
  * Runs a bundle's script, with V8's code cache if there is one, and returns a loader for each main file.
  * @param {string} bundle
+ * @param {string} command
  * @returns {Loaders}
  */
-function runScript(bundle) {
+function runScript(bundle, command) {
   const filename = join(bundle, scriptName)
-  const cacheFile = codeCacheOf(bundle)
+  // V8 compiles a function at its first call, so each command has a cache of its own. It fits only one version of V8.
+  const cacheFile = join(bundle, `${encodeURIComponent(command)}.${cachedDataVersionTag()}.cache`)
   const cachedData = isPrivate(cacheFile) ? readFileSync(cacheFile) : undefined
   const script = new Script(readFileSync(filename).toString('latin1'), { filename, cachedData })
   if (cachedData === undefined || script.cachedDataRejected)
@@ -104,13 +107,6 @@ function runScript(bundle) {
   script.runInThisContext()(module, createRequire(here), (/** @type {string} */ url) => import(url))
   return module.exports
 }
-
-/**
- * V8 compiles a function at its first call, so each command has a cache of its own. It fits only one version of V8 and
- * its flags.
- * @param {string} bundle
- */
-const codeCacheOf = bundle => join(bundle, `${basename(process.argv[1] ?? '')}.${cachedDataVersionTag()}.cache`)
 
 /**
  * Saves the code that V8 has compiled so far.

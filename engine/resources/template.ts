@@ -53,13 +53,13 @@ export function render(source: string, data: TemplateData, name = 'template'): C
  * A template tag that joins text, secrets and late values: text`password=${secret}`. The result is late if a part is
  * late, and a secret if a part is one.
  */
-export function text<Parts extends readonly TextPart[]>(strings: TemplateStringsArray, ...parts: Parts): Text<Parts> {
+export function text<Parts extends readonly TextValue[]>(strings: TemplateStringsArray, ...parts: Parts): Text<Parts> {
   return combine(parts, plain => String.raw({ raw: strings }, ...plain.map(print))) as Text<Parts>
 }
 
 type Plain = string | number | boolean
-type TextPart = Eventual<Plain | Secret>
-type Text<Parts extends readonly TextPart[]> = Parts[number] extends Plain
+type TextValue = Eventual<Plain | Secret>
+type Text<Parts extends readonly TextValue[]> = Parts[number] extends Plain
   ? string
   : Parts[number] extends Eventual<Plain>
     ? Eventual<string>

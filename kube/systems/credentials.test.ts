@@ -2,9 +2,9 @@ import { X509Certificate } from 'node:crypto'
 import { stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { credentials } from '../../course/systems/file-manager/variants.ts'
 import { openCa } from '../../engine/pki/authority.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
-import { credentials } from '../../systems/file-manager/variants.ts'
 import { CredentialsStore } from './credentials.ts'
 
 const [verifiedName = ''] = credentials.certificate

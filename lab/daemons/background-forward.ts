@@ -1,10 +1,11 @@
 // `forward --background`: the same command as a daemon, which `stop` ends and `up` starts again.
+
 import { existsSync } from 'node:fs'
 import { readFile, rm } from 'node:fs/promises'
 import type { Server } from 'node:net'
 import { join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { AndamioError, type ExitCode } from '../../engine/errors.ts'
+import { cliFile } from '../../engine/inventory/called-as.mjs'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { loadExistingCa } from '../../engine/pki/authority.ts'
 import { failureOf } from '../../engine/play/ending/stop.ts'
@@ -34,7 +35,6 @@ export interface Listening {
   readonly awaitsApi?: true
 }
 
-const cli = fileURLToPath(new URL('../../playbooks/lib/cli.mjs', import.meta.url))
 const daemonId = ({ stateFolder }: Run): Pick<Daemon, 'name' | 'folder'> => ({
   name: 'forward',
   folder: join(stateFolder, 'forward'),
@@ -69,7 +69,7 @@ export async function startBackgroundForward(run: Run, ports: readonly string[])
   const daemon: Daemon = {
     ...daemonId(run),
     title: 'forward',
-    command: [process.execPath, cli, 'forward', ...args],
+    command: [process.execPath, cliFile, 'forward', ...args],
     // Its advice has paths that are relative to this folder.
     cwd: process.cwd(),
     settings: [JSON.stringify([ports, hosts, ca, clientPorts(run, []), domainOf(run.view(sharedTarget))])],

@@ -1,4 +1,5 @@
 // Loads the manual's inventories and variables, and plans its roles and playbooks for hosts that do not exist yet.
+
 import { chmodSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -9,8 +10,9 @@ import { optionsOf } from '../../engine/play/arguments/options.ts'
 import { readOptions } from '../../engine/play/arguments/read-options.mjs'
 import { Sink } from '../../engine/report/samples/sink.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
+import { loadCommand } from '../program/commands.mjs'
 import { loadLab } from '../program/load-lab.ts'
-import { importDefinition, runInProcess } from '../testing/in-process.ts'
+import { runInProcess } from '../testing/in-process.ts'
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
 const read = (path: string) => readFileSync(join(project, path), 'utf8')
@@ -39,7 +41,6 @@ const groups = { ...defaultLab.groups, web: { children: ['workers'] } }
 
 /** The package, with a `playbook` that keeps its steps instead of running them. */
 const library = `export * from ${JSON.stringify(join(project, 'lab/program/library.ts'))}
-export { labPlays } from ${JSON.stringify(join(project, 'playbooks/lib/lab-plays.mjs'))}
 export let steps
 export const playbook = (_name, _about, given) => { steps = given }`
 
@@ -73,10 +74,12 @@ function writeProject(page: string, inventory: object) {
 async function load(page: string, inventory: object) {
   const { folder, args } = writeProject(page, inventory)
   vi.stubEnv('HOME', folder)
-  const [name, about, steps] = await importDefinition('up')
-  const options = optionsOf(name, readOptions(name, args, about), about)
-  const call = { name, about, options, planFile: undefined, stderr: new Sink(), round: undefined }
-  const { lab } = await loadLab(call, steps).catch(error => expect.unreachable(error.failure?.cause ?? error.message))
+  const about = await loadCommand('up')
+  const options = optionsOf('up', readOptions('up', args, about), about)
+  const io = { argv: [], env: process.env, stdout: new Sink(), stderr: new Sink() }
+  const { lab } = await loadLab({ name: 'up', about, mode: {}, options, io }, lab => lab.stepsFor('build')).catch(
+    error => expect.unreachable(error.failure?.cause ?? error.message),
+  )
   return lab
 }
 

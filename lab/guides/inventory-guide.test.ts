@@ -9,7 +9,7 @@ import { AddressesOf } from '../../engine/play/roles/role.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import { labValidator } from '../inventory/lab-validation.ts'
-import * as roles from '../inventory/roles.ts'
+import { roles } from '../program/vocabulary.ts'
 import { runInProcess } from '../testing/in-process.ts'
 
 const guide = readFileSync(new URL('../../docs/reference/inventory.md', import.meta.url), 'utf8')

@@ -9,7 +9,6 @@ import { stateFolder } from '../../engine/state/folders.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { needs } from '../../engine/testing/needs.ts'
 import { useStateHome } from '../../engine/testing/scratch.ts'
-import { commandsByName } from '../program/commands.mjs'
 import { runInProcess } from '../testing/in-process.ts'
 import { chooseInventory, chooseProvider, type Machine } from './default-inventory.ts'
 
@@ -31,10 +30,14 @@ const noDocker = {
 }
 
 const choose = (playbook: string, machine: Partial<Machine> = {}, check = false) =>
-  chooseInventory({ ...commandsByName.get(playbook)?.traits, check }, text => announced.push(text), {
-    ...mac,
-    ...machine,
-  })
+  chooseInventory(
+    { buildsLab: playbook === 'up', choosesAsUp: playbook === 'env', check },
+    text => announced.push(text),
+    {
+      ...mac,
+      ...machine,
+    },
+  )
 const refusal = (next: RegExp) => ({ failure: { code: 'local-hosts-impossible', next: expect.stringMatching(next) } })
 
 test('stays local where local hosts can run, or where root runs them', async () => {

@@ -48,7 +48,7 @@ const findMarkedInventory = (): string | undefined => dockerInventories.find(nam
 
 const markAsDefault = (inventory: string): void => writeFileAtomically(markerOf(inventory), '')
 
-interface Purpose extends RunTraits {
+export interface Purpose extends RunTraits {
   readonly choosesAsUp?: boolean
   readonly changesLab?: boolean
 }

@@ -20,12 +20,17 @@ import {
   systemsOf,
   type UsedSystem,
 } from '../../kube/systems/system.ts'
+import { course } from '../course.ts'
 import { stateEntries } from '../state/entries.ts'
 import { findPlatform } from './platform.ts'
-import * as all from './systems.ts'
+import * as addOns from './systems.ts'
 
-/** The systems of this project. */
-export const systems: readonly AnySystem[] = Object.values(all)
+export const systemsByKey: Readonly<Record<string, AnySystem>> = { ...addOns, ...course.systems }
+
+/** The systems of this project. Those that do not require each other are applied in this order. */
+export const systems: readonly AnySystem[] = Object.entries(systemsByKey)
+  .toSorted(([one], [other]) => (one < other ? -1 : 1))
+  .map(([, system]) => system)
 
 /**
  * Loads systems from the inventory's folders (absolute, in `~` or relative to its file). Each has a `system.mjs` that

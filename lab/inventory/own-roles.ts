@@ -1,4 +1,5 @@
 /** Turns the `roles:` of an inventory into plays. */
+
 import { dirname, resolve } from 'node:path'
 import { usageError } from '../../engine/errors.ts'
 import type { LabHosts, RoleEntry } from '../../engine/inventory/lab.ts'
@@ -6,14 +7,17 @@ import { type OpenOptions, openInventory } from '../../engine/inventory/load.ts'
 import { type Assignment, playAssigned, validateRoles } from '../../engine/play/plays/role-entries.ts'
 import type { Step } from '../../engine/play/plays/step.ts'
 import { loadRole } from '../../engine/play/roles/load-role.ts'
+import { expandHome } from '../../engine/state/home.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
+import { systems } from './lab-systems.ts'
 import * as labRoles from './roles.ts'
-import * as systems from './systems.ts'
 
 export interface OwnRoles {
   readonly hasCluster: boolean
   /** The inventory has `manualCluster: true`, which also changes the steps of `up`. */
   readonly isClusterManual?: boolean
+  /** The file of the inventory's key `playbook`, and the place of that key. */
+  readonly playbook?: { readonly file: string; readonly place: string } | undefined
   /** One role per entry; empty if any role could not be loaded. */
   readonly roles: readonly Assignment['role'][]
   /** The steps that play the roles of these stages. Throws if a role could not be loaded. */
@@ -23,7 +27,7 @@ export interface OwnRoles {
 /** Reserved names: variables and `--only` refer to roles by name, so users' roles cannot reuse these. */
 export const builtInNames: readonly string[] = [
   'upstream',
-  ...[...Object.values(labRoles), ...Object.values(systems)].map(({ name }) => name),
+  ...[...Object.values(labRoles), ...systems].map(({ name }) => name),
 ]
 
 /** The default, for an inventory without the key `roles`. */
@@ -42,12 +46,16 @@ export async function loadOwnRoles(
   // A missing inventory is reported later: a playbook may still write it.
   const inventory = await openInventory(nameOrPath, options).catch(() => undefined)
   // Most inventories need no second parse.
-  if (!inventory || !/^[^#\n]*\b(roles|manualCluster)['"]?\s*:/m.test(inventory.text)) return ownRoles
+  if (!inventory || !/^[^#\n]*\b(roles|manualCluster|playbook)['"]?\s*:/m.test(inventory.text)) return ownRoles
   const lab = inventory.parse({ roleVars: {}, anyGroup: true })
   const [loaded] = await Promise.allSettled([loadEntries(lab, skipped)])
   return {
     hasCluster: hasCluster(lab),
     isClusterManual: lab.manualCluster === true,
+    playbook:
+      lab.playbook === undefined
+        ? undefined
+        : { file: resolve(dirname(lab.file), expandHome(lab.playbook)), place: `${lab.file}: playbook` },
     roles: loaded.status === 'fulfilled' ? loaded.value.map(({ role }) => role) : [],
     plays(title, ...stages) {
       if (loaded.status === 'rejected') throw loaded.reason

@@ -1,9 +1,3 @@
-import { labKey } from '../../engine/inventory/lab.ts'
-import { defineRole } from '../../engine/play/roles/role.ts'
-import { clientAccess, clientFileAbsent } from '../../roles/clients/role.ts'
-import system from '../../systems/file-manager/system.ts'
-import { credentials, variantOf } from '../../systems/file-manager/variants.ts'
-
 export { addons } from '../../roles/addons/role.ts'
 export { apiProxy } from '../../roles/api-proxy/role.ts'
 export { base } from '../../roles/base/role.ts'
@@ -25,13 +19,3 @@ export { nodeImages } from '../../roles/node-images/role.ts'
 export { registry } from '../../roles/registry/role.ts'
 export { serviceNetwork } from '../../roles/service-network/role.ts'
 export { worker } from '../../roles/worker/role.ts'
-
-/** For users' own playbooks: the role `clients` does this for every system of the lab. */
-export const fileManager = defineRole({
-  name: system.name,
-  summary: 'Writes the credentials of the file manager, if the lab has one, for clients on this machine.',
-  vars: system.vars,
-  resources: ({ variant }, view) => [
-    variantOf(variant) ? clientAccess(view, system.name, credentials) : clientFileAbsent(labKey(view.lab), system.name),
-  ],
-})

@@ -3,36 +3,37 @@ import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { loadInventory } from '../../engine/inventory/load.ts'
 import { parseOverride, refuseUnknownRoles } from '../../engine/inventory/overrides.ts'
 import type { VarsOptions } from '../../engine/inventory/variables.ts'
-import type { Options } from '../../engine/play/arguments/options.ts'
+import type { Options, OptionsFor } from '../../engine/play/arguments/options.ts'
+import type { RunTraits } from '../../engine/play/context.ts'
 import { PlaybookError, playbookFailure } from '../../engine/play/ending/playbook-error.ts'
 import type { Step } from '../../engine/play/plays/step.ts'
 import type { AnyRole } from '../../engine/play/roles/role.ts'
-import type { Output } from '../../engine/report/failures.ts'
 import { etcdGroup } from '../../kube/control-plane/etcd.ts'
 import { assertNoMistakes } from '../../kube/manifest/read/parsed.ts'
 import type { AnySystem } from '../../kube/systems/system.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import { maskPasswords } from '../../kube/upstream-access.ts'
 import { versions } from '../../kube/versions.ts'
+import { images } from '../../roles/images/role.ts'
 import { checkFiles } from '../apps/check/plan-checks.ts'
+import { Deployment } from '../apps/deploy/deployment.ts'
 import { keepOwnGatewayApi } from '../apps/deploy/own-gateway-api.ts'
-import { withPrebuild } from '../apps/deploy/prebuild.ts'
+import { prebuildSteps } from '../apps/deploy/prebuild.ts'
 import { withSyncedFiles } from '../apps/deploy/synced-files.ts'
+import type { LabContext, Mode, ProgramEnvironment } from '../commands/command.ts'
 import { builtinFolder } from '../identity/builtin-inventories.ts'
 import { createsHosts } from '../identity/locate.ts'
-import { findApp, loadApps } from '../inventory/lab-apps.ts'
+import { appliesManifests, findApp, loadApps } from '../inventory/lab-apps.ts'
 import { loadSystems, systems } from '../inventory/lab-systems.ts'
 import { inventoryValidator, supportWarnings } from '../inventory/lab-validation.ts'
 import { builtInNames, loadOwnRoles } from '../inventory/own-roles.ts'
 import { providers } from '../inventory/providers.ts'
 import { decryptVars } from '../inventory/secret-vars.ts'
-import { type About, mayChangeLab, type Traits } from './about.ts'
-import { commandsByName } from './commands.mjs'
-import { upPhases } from './phases.ts'
+import { listSteps, selectSteps } from './lab-playbook.ts'
+import { flatten, type StepList } from './stages.ts'
 import type { Steps } from './steps.ts'
-import { refuseUnknownGroups, refuseUnknownTakeOver, selectRoles, splitNames, strictWords } from './validation.ts'
+import { refuseUnknownGroups, refuseUnknownTakeOver, selectRoles, splitNames } from './validation.ts'
 import * as vocabulary from './vocabulary.ts'
-import type { WatchRound } from './watch.ts'
 
 /** Groups that the lab's roles use. */
 const labGroups = ['control-plane', 'workers', 'cluster', 'storage', 'registry', 'builder']
@@ -45,7 +46,9 @@ const setElsewhere = {
 export interface LoadedLab {
   readonly lab: LabHosts
   readonly steps: readonly Step[]
-  readonly traits: Traits
+  /** What a run that only reads must find out before it uses the apps. */
+  readonly prelude: readonly Step[]
+  readonly traits: RunTraits
   /** The shipped systems, the inventory's own systems, and its apps. */
   readonly systems: readonly AnySystem[]
   readonly hasCluster: boolean
@@ -58,32 +61,44 @@ export interface LoadedLab {
   readonly warnings: readonly string[]
 }
 
-interface PlaybookInvocation {
+/** One run of a command or playbook. */
+export interface Invocation {
   readonly name: string
-  readonly about: About
+  readonly about: OptionsFor
+  readonly mode: Mode
   readonly options: Options
-  /** The file of `--plan`, which names the inventory. */
-  readonly planFile: string | undefined
-  readonly stderr: Output
-  readonly round: WatchRound | undefined
+  readonly io: ProgramEnvironment
 }
 
+export type StepsOfRun = (
+  lab: LabContext & { stepsOfPlaybook(steps: Steps): Promise<readonly Step[]> },
+) => readonly Step[] | Promise<readonly Step[]>
+
+/** `planFile` is the file of `--plan`, which names the inventory. */
 export async function loadLab(
-  { name, about, options, planFile, stderr, round }: PlaybookInvocation,
-  steps: Steps,
+  { name, mode, options, io: { stderr } }: Invocation,
+  steps: StepsOfRun,
+  planFile?: string,
 ): Promise<LoadedLab> {
+  const { app, round, readOnly = false } = mode
   const skipped = splitNames(options.skip)
   const ownRoles = await loadOwnRoles(options.inventory, { cwd: process.cwd(), builtinFolder }, skipped)
-  const command = commandsByName.get(name)
-  const api = {
-    ...(await command?.load?.()),
-    ...vocabulary,
-    ownRoles,
-    phases: upPhases(ownRoles),
-    roles: strictWords(name, 'role', vocabulary.roles),
+  const deployment = new Deployment()
+  const context = { name, options, ownRoles, deployment }
+  let hasOwnSteps = ownRoles.playbook !== undefined || ownRoles.roles.length > 0
+  const list = await steps({
+    options,
+    deployment,
+    stepsFor: job => stepsOf(name, () => selectSteps(context, job)),
+    stepsOfPlaybook(own) {
+      hasOwnSteps = true
+      return stepsOf(name, () => listSteps(context, own))
+    },
+  })
+  const traits = {
+    buildsLab: mode.buildsLab || (createsHosts(list) && !readOnly),
+    checksAll: mode.report === 'findings',
   }
-  const list = await stepsOf(name, () => steps(strictWords(name, 'step', api), options))
-  const traits = { buildsLab: createsHosts(list) && mayChangeLab(about, options), ...command?.traits }
   const roles = list.flatMap(step => step.roles)
   const overrides = options.var?.map(parseOverride) ?? []
   const varsOptions = (known: readonly AnySystem[]) => varsOptionsOf(known, ownRoles.roles, roles)
@@ -109,9 +124,8 @@ export async function loadLab(
   }
   const initialLab = await load(systems)
   const declared = [...systems, ...(await loadSystems(initialLab))]
-  const apps = await loadApps(initialLab, { ...traits, steps: list }, declared, stderr)
+  const apps = await loadApps(initialLab, { ...mode, steps: list }, declared, stderr)
   const known = [...declared, ...apps.map(({ system }) => system)]
-  const app = about.editLoop ? options.values.app : undefined
   const watched = round && app !== undefined ? findApp(app, apps, initialLab.file) : undefined
   if (watched) round?.watch(() => [initialLab.file, ...watched.listFiles()])
   const isPruned = watched && round?.isPruned(`${initialLab.name} ${watched.objectNames}`)
@@ -126,29 +140,29 @@ export async function loadLab(
   refuseUnknownGroups(name, list, lab, labGroups)
   refuseUnknownTakeOver(options.takeOver, lab)
   const deployed = app === undefined ? apps : apps.filter(({ system }) => system.name === app)
-  const prepared = withPrebuild(withSyncedFiles(list, deployed, round), {
-    lab,
-    apps: deployed,
-    onlyRoles: only,
-    hasOwnSteps: !command || lab.roles !== undefined,
-    around: round?.whileWriting,
-  })
-  const checked = checkFiles(
-    prepared,
-    { lab: { ...lab, source: options.source ?? lab.source }, apps, known, app },
-    only,
-  )
   async function readAsWritten(): Promise<readonly AnySystem[]> {
-    const written = await loadApps(initialLab, { ...traits, steps: list }, declared, stderr, 'never')
-    if (!about.readOnly) assertNoMistakes(written.flatMap(({ mistakes }) => mistakes))
+    const written = await loadApps(initialLab, { ...mode, steps: list }, declared, stderr, 'never')
+    if (!readOnly) assertNoMistakes(written.flatMap(({ mistakes }) => mistakes))
     return [...declared, ...written.map(({ system }) => system)]
   }
+  const gatewayApi = apps.some(app => app.assumesGatewayApi) ? [keepOwnGatewayApi(readOnly, readAsWritten)] : []
+  const buildsImages = roles.some(({ name }) => name === images.name)
+  const prebuild = buildsImages
+    ? prebuildSteps({ lab, apps: deployed, onlyRoles: only, hasOwnSteps, around: round?.whileWriting })
+    : []
+  if (appliesManifests(list)) {
+    const checks = checkFiles({ lab: { ...lab, source: options.source ?? lab.source }, apps, known, app }, only)
+    deployment.steps = {
+      prepare: [...gatewayApi, ...checks.first, ...prebuild],
+      surround: apply => [...checks.beforeApply, ...gatewayApi, ...withSyncedFiles(apply, deployed, round)],
+    }
+  } else deployment.steps = { ...deployment.steps, prepare: prebuild }
+  const readsApps = readOnly && !appliesManifests(list) && list.some(step => !step.offline && !step.anyLab)
   const warnings = [...new Set(inventoryWarnings), ...supportWarnings(lab)]
   return {
     lab,
-    steps: apps.some(app => app.assumesGatewayApi)
-      ? keepOwnGatewayApi(checked, about.readOnly ?? false, readAsWritten)
-      : checked,
+    steps: list,
+    prelude: readsApps ? gatewayApi : [],
     traits,
     systems: known,
     hasCluster: ownRoles.hasCluster,
@@ -172,12 +186,12 @@ function varsOptionsOf(known: readonly AnySystem[], own: readonly AnyRole[], pla
 }
 
 /** Steps that a playbook performs. A mistake in the playbook is an error (exit 64) that names its line. */
-async function stepsOf(name: string, make: () => ReturnType<Steps>): Promise<readonly Step[]> {
+async function stepsOf(name: string, make: () => Promise<StepList>): Promise<readonly Step[]> {
   try {
     const given = await make()
     if (given === undefined)
       throw new PlaybookError(`the playbook ${name} returns no steps`, 'Return a list: [play(...)].')
-    const list = [given].flat(Number.POSITIVE_INFINITY).filter(Boolean) as unknown as readonly Step[]
+    const list = flatten([given])
     const invalidIndex = list.findIndex(
       ({ perform, roles, groups }) => !perform || !Array.isArray(roles) || !Array.isArray(groups),
     )

@@ -1,84 +1,66 @@
-import { Writable } from 'node:stream'
-import { AndamioError, type ExitCode, usageError } from '../../engine/errors.ts'
+// Runs a command or a user's playbook whose arguments have been read. What a run needs is loaded only if there is one,
+// so that a mistyped flag is reported quickly.
+import { AndamioError, type ExitCode } from '../../engine/errors.ts'
 import { programIn } from '../../engine/inventory/called-as.mjs'
-import { type Options, optionsOf } from '../../engine/play/arguments/options.ts'
+import { type Options, type OptionsFor, optionsOf } from '../../engine/play/arguments/options.ts'
 import type { Read } from '../../engine/play/arguments/read-arguments.mjs'
 import { toFileSystemError } from '../../engine/play/ending/stop.ts'
-import { type About, mayChangeLab } from './about.ts'
-import { commandsByName } from './commands.mjs'
-import type { ProgramEnvironment } from './run-playbook.ts'
-import type { Steps } from './steps.ts'
-import type { Follower } from './watch.ts'
+import type { Call, Mode, ProgramEnvironment } from '../commands/command.ts'
+import type { Purpose } from '../inventory/default-inventory.ts'
+import { loadCommand } from './commands.mjs'
+import type { StepsOfRun } from './load-lab.ts'
+import type { About, Steps } from './steps.ts'
 
-/**
- * Reads a playbook's inventory, performs its steps, and returns the exit status. The vocabulary that `steps` receives
- * is loaded only if there is something to perform, so that a mistyped flag is reported quickly.
- */
-export async function statusOf(
+/** Returns the exit status. */
+export async function runCommand(name: string, read: Read, io: ProgramEnvironment): Promise<number> {
+  const command = await loadCommand(name)
+  return reportErrors(() => command.run(createCall(name, command, read, io)), io, printsEvents(command, io))
+}
+
+/** Returns the exit status. */
+export const runOwnPlaybook = (
   name: string,
   about: About,
   read: Read,
   steps: Steps,
-  environment: ProgramEnvironment,
-): Promise<ExitCode> {
-  // Read from argv, so that --json works even if the arguments are invalid.
-  const isJson = programIn(environment.argv).args.includes('--json')
-  const report = (work: () => Promise<ExitCode>) => reportErrors(work, environment, isJson)
-  return report(async () => {
+  io: ProgramEnvironment,
+): Promise<ExitCode> =>
+  reportErrors(
+    async () =>
+      createCall(name, about, read, io).onLab({ ...about, recap: true }, (lab: Parameters<StepsOfRun>[0]) =>
+        lab.stepsOfPlaybook(steps),
+      ),
+    io,
+    printsEvents(about, io),
+  )
+
+/** Throws a usage error if the arguments are invalid. */
+export function createCall(name: string, about: OptionsFor, read: Read, io: ProgramEnvironment) {
+  const given = optionsOf(name, read, about)
+  async function selectLab(purpose: Purpose): Promise<Options> {
     const { applyDefaultInventory } = await import('../inventory/default-inventory.ts')
-    const { traits, shortcut } = commandsByName.get(name) ?? {}
-    const given = optionsOf(name, read, about)
-    const changesLab = about.passesChange?.(given.rest) ?? (mayChangeLab(about, given) && !given.check && !about.tells)
-    const options = await applyDefaultInventory(given, read, environment.stderr, { ...traits, changesLab })
-    // A user's own playbook may have the name of a command.
-    const status = 'isShipped' in about ? await (await shortcut?.())?.tryShortcut(options) : undefined
-    if (status !== undefined) return status
-    if (about.editLoop) checkEditLoop(options)
-    const { runPlaybook } = await import('./run-playbook.ts')
-    if (!about.editLoop || !options.extra.watch) return runPlaybook(name, about, options, steps, environment)
-    const { repeatOnChanges } = await import('./watch.ts')
-    return repeatOnChanges(
-      round => report(() => runPlaybook(name, about, options, steps, environment, round)),
-      text => environment.stderr.write(`${text}\n`),
-      options.check ? undefined : await createFollower(options, environment),
-    )
-  })
-}
-
-/** Between rounds, a run of `logs` with another step follows the app. The round has reported whatever stops it. */
-async function createFollower({ execLog: _, ...options }: Options, environment: ProgramEnvironment): Promise<Follower> {
-  const [{ runPlaybook }, { followApp }] = await Promise.all([
-    import('./run-playbook.ts'),
-    import('../commands/up/follow-app.ts'),
-  ])
-  const about = { summary: 'follow the app', readOnly: true, quiet: true, patienceSeconds: 0 }
-  const stderr = new Writable({ write: (_chunk, _encoding, done) => done() })
-  const output = { logs: options.json ? environment.stderr : environment.stdout, status: environment.stderr }
-  return async (round, following) => {
-    const steps = () => [followApp(options.values.app ?? '', following, { ...output, env: environment.env })]
-    const silent = { argv: environment.argv, env: environment.env, stdout: environment.stdout, stderr }
-    await reportErrors(() => runPlaybook('logs', about, options, steps, silent, round), silent)
+    return applyDefaultInventory(given, read, io.stderr, purpose)
   }
+  function onLab(mode: Mode, steps: StepsOfRun, overrides: Partial<Pick<Call, 'options' | 'io'>> = {}) {
+    async function run(): Promise<ExitCode> {
+      const changesLab = mode.passesChange || (!mode.readOnly && !given.check)
+      const options = overrides.options ?? (await selectLab({ ...mode, changesLab }))
+      const { runPlaybook } = await import('./run-playbook.ts')
+      return runPlaybook({ name, about, mode, options, io: overrides.io ?? io }, steps)
+    }
+    return overrides.io ? reportErrors(run, overrides.io) : reportErrors(run, io, printsEvents(about, io))
+  }
+  return { options: given, flags: 'values' in read ? Object.keys(read.values) : [], io, selectLab, onLab }
 }
 
-function checkEditLoop(options: Options): void {
-  const { app, watch } = options.extra
-  if (watch && !app) throw usageError({ message: '--watch requires --app', next: 'name the app: --app NAME --watch' })
-  const other = (['limit', 'out', 'plan'] as const).find(flag => options[flag] !== undefined)
-  if (app && other)
-    throw usageError({ message: `--app and --${other} exclude each other`, next: 'leave out one of the two' })
-  if (watch && options.pruneData)
-    throw usageError({
-      message: '--watch and --prune-data exclude each other',
-      cause: 'saving a half-edited file would delete data',
-      next: 'leave out one of the two',
-    })
-}
+/** Read from argv, so that --json works even if the arguments are invalid. */
+const printsEvents = ({ uses }: OptionsFor, { argv }: ProgramEnvironment): boolean =>
+  (uses?.includes('json') ?? true) && programIn(argv).args.includes('--json')
 
 /** Returns the status of `work`. On an error, prints it (with `isJson`, also as events) and returns its exit code. */
 export async function reportErrors<Status>(
   work: () => Promise<Status>,
-  { stdout, stderr, env }: ProgramEnvironment = process,
+  { stdout, stderr, env }: ProgramEnvironment,
   isJson = false,
 ): Promise<Status | ExitCode> {
   try {

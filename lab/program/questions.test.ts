@@ -13,7 +13,6 @@ import { runInProcess } from '../testing/in-process.ts'
 suiteNeeds('linux', 'ssh-keygen')
 
 const project = fileURLToPath(new URL('../..', import.meta.url))
-const zx = join(project, 'node_modules', 'zx', 'build', 'cli.js')
 const keys = { 'Ctrl-C': '\x03', 'Ctrl-D': '\x04' }
 
 const folder = useSharedFolder()
@@ -36,7 +35,7 @@ const env = () => ({ HOME: folder, XDG_STATE_HOME: join(folder, 'state'), XDG_CA
 
 /** Runs a playbook start a terminal of its own, and types `type` after `question`. */
 async function onTerminal(playbook: string, question: string, type: string) {
-  const command = [process.execPath, zx, `playbooks/${playbook}.mjs`, ...inventoryOf(playbook)]
+  const command = [process.execPath, 'playbooks/lib/cli.mjs', playbook, ...inventoryOf(playbook)]
   const { PATH, DOCKER_HOST, CONTAINER_HOST } = process.env
   const child = spawn('script', ['-qefc', command.map(quote).join(' '), '/dev/null'], {
     cwd: project,

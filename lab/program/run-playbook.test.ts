@@ -2,10 +2,11 @@ import { execFile, execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { sshEndpoint } from '../../engine/connection/testing/endpoint.ts'
 import { makeKey } from '../../engine/connection/testing/keys.ts'
 import { findFreePort } from '../../engine/connection/testing/port.ts'
+import { ownPlaybook } from '../../engine/inventory/called-as.mjs'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { optionsOf } from '../../engine/play/arguments/options.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
@@ -31,6 +32,8 @@ it('the command to resume has the same arguments after a shell has read it', () 
 })
 
 it("the command names a user's playbook by its path", () => {
+  vi.stubGlobal(ownPlaybook, 'site')
+  onTestFinished(() => void vi.unstubAllGlobals())
   const command = commandOf('site', ['node', '/x/zx/build/cli.js', '../my lab/site.mjs', '--check'])
   expect(command).toBe("npx zx '../my lab/site.mjs' --check")
 })
@@ -71,9 +74,8 @@ it('--help ignores EPIPE', async () => {
 })
 
 it.each([
-  ['a playbook', '../playbooks/status.mjs', '--json'],
+  ['a playbook', '../playbooks/down.mjs', '--json'],
   ['its help', '../playbooks/up.mjs', '--help'],
-  ['a script', '../scripts/mirror.mjs', '--help'],
   ['the client of the file manager', '../images/file-manager/client/clienteFileManager.mjs', '--help'],
   ['the command of the package', '../playbooks/lib/cli.mjs', '--help'],
 ])('reports that the disk is full if %s cannot write its output', async (_, file, argument) => {

@@ -1,9 +1,6 @@
 import { appendFileSync } from 'node:fs'
-import { mkdtemp } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import type { Connection } from '../../engine/connection/connection.ts'
-import { type ExitCode, usageError } from '../../engine/errors.ts'
+import type { ExitCode } from '../../engine/errors.ts'
 import { calledAs, programIn } from '../../engine/inventory/called-as.mjs'
 import { commandFor, type LabSelection } from '../../engine/inventory/command-for.ts'
 import type { Options } from '../../engine/play/arguments/options.ts'
@@ -16,10 +13,8 @@ import type { ProviderContext } from '../../engine/provider/provider.ts'
 import type { HostLoss, Reporter } from '../../engine/report/events.ts'
 import type { Output } from '../../engine/report/failures.ts'
 import { failureReporter, type ReporterEnvironment, reportersFor } from '../../engine/report/reporters.ts'
-import { labelLab } from '../../engine/report/text.ts'
 import { quote } from '../../engine/shell/quote.ts'
 import { useDigestKey } from '../../engine/shell/secret.ts'
-import { stateFolder } from '../../engine/state/folders.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { etcdRestoredFact } from '../../kube/backup/webhooks.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
@@ -39,7 +34,6 @@ import { registryFact } from '../../kube/registry/identity.ts'
 import { sourceFact } from '../../kube/source.ts'
 import { selectedAppFact, systemsFact } from '../../kube/systems/system.ts'
 import { upgradeFact } from '../../kube/upgrade/plan.ts'
-import { recoverMirror } from '../../mirror/serve.ts'
 import { hostResolver } from '../../providers/local/resolver.ts'
 import { setsClocksFact } from '../../roles/base/clock.ts'
 import { hostsStayFact } from '../../roles/base/originals.ts'
@@ -50,21 +44,19 @@ import { healthOnlyFact, prunedFact, writesFact } from '../../roles/manifests/ro
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { announcesDefaultRangeFact, hasOwnNetwork } from '../../systems/metallb/pool.ts'
 import { backupsOf } from '../commands/backup/loss-prompt.ts'
-import { limitCloudWaits } from '../commands/env/cloud.ts'
+import type { Mode } from '../commands/command.ts'
 import { adviseRecovery } from '../commands/status/recovery.ts'
-import { buildOf, locateLab, type Recover } from '../identity/locate.ts'
+import type { WatchRound } from '../commands/up/watch.ts'
+import { buildOf, locateLab } from '../identity/locate.ts'
 import { providerFor } from '../inventory/providers.ts'
 import { credentialFacts } from '../steps/access/credentials.ts'
 import { recoverCheckpoints } from '../steps/hosts/state-folder.ts'
 import { keepUserImages } from '../steps/sources/kept-images.ts'
 import { withLabParts } from '../steps/sources/parts.ts'
 import { fillsExportFact } from '../steps/storage/export-move.ts'
-import { type About, mayChangeLab } from './about.ts'
 import { foldNewParts } from './fold-rule.ts'
-import { type LoadedLab, loadLab } from './load-lab.ts'
+import { type Invocation, type LoadedLab, loadLab, type StepsOfRun } from './load-lab.ts'
 import { argvOfPlan, optionsOfPlan, optionsToSave, type PlanRuns, performPlan, planKey, readPlan } from './plan.ts'
-import type { Steps } from './steps.ts'
-import type { WatchRound } from './watch.ts'
 import { wordings } from './wordings.ts'
 
 /** Facts that steps of the lab provide to roles, whatever runs on it. */
@@ -93,31 +85,19 @@ const labFacts = [
   mixedBuildsFact,
 ]
 
-/** How a playbook was called, and where its output goes: usually a process. */
-export interface ProgramEnvironment extends ReporterEnvironment {
-  readonly argv: readonly string[]
-  /** In place of those that the options select. */
-  readonly reporters?: PlaybookContext['reporters']
-}
-
-export async function runPlaybook(
-  name: string,
-  about: About,
-  given: Options,
-  steps: Steps,
-  environment: ProgramEnvironment,
-  round?: WatchRound,
-): Promise<ExitCode> {
+export async function runPlaybook(invocation: Invocation, steps: StepsOfRun): Promise<ExitCode> {
+  const { name, about, mode, options: given, io: environment } = invocation
+  const { round } = mode
   const plan = given.plan === undefined ? undefined : await readPlan(given.plan, name)
   const options = {
     ...(plan ? optionsOfPlan(given, plan) : given),
-    ...(about.tells ? { check: true } : {}),
+    ...(mode.report ? { check: true } : {}),
   }
   if (plan || options.out) useDigestKey(planKey())
   const { stdout, stderr } = environment
-  const loaded = await loadLab({ name, about, options, planFile: given.plan, stderr, round }, steps)
+  const loaded = await loadLab({ ...invocation, options }, steps, given.plan)
   const { lab, traits } = loaded
-  const mayChange = mayChangeLab(about, options)
+  const mayChange = !mode.readOnly
   const asked = { inventory: options.isDefaultInventory ? undefined : options.inventory, source: options.source }
   // A partly applied plan is out of date, so the resume command runs its playbook without --plan.
   const argv = plan ? argvOfPlan(environment.argv, plan) : environment.argv
@@ -125,19 +105,18 @@ export async function runPlaybook(
   const namesLab = options.isFromVariable && !options.isImpliedInventory && (about.uses?.includes('inventory') ?? true)
   const command = commandOf(name, argv, namesLab ? ['--inventory', options.inventory] : [])
 
-  const recap = !('isShipped' in about) || Boolean(traits.buildsLab || traits.removesLab)
-  const reporters = environment.reporters ?? (await openReporters(about, { ...options, recap }, asked, environment))
+  const recap = Boolean(mode.recap || traits.buildsLab)
+  const reporters = environment.reporters ?? (await openReporters(mode, { ...options, recap }, asked, environment))
   const withExecLog = await execLog(options.execLog)
   // An interrupted read-only run loses nothing, and with --json the output is still read.
   const silent = !mayChange || options.check || options.json
   const stdoutClosed = watchStdoutClosed(stdout, () => silent || stderr.write(brokenPipeMessage(command)))
 
   const skipsRoles = options.skip !== undefined
-  const build = buildOf({ ...traits, playbook: name, steps: loaded.steps, command, asked, skipsRoles })
-  const recover = about.removesOrphans ? recoverOrphans(options.extra.orphans === true) : undefined
+  const build = buildOf({ ...mode, ...traits, playbook: name, steps: loaded.steps, command, asked, skipsRoles })
   const leaseOn = (loaded.hasCluster ? lab.groups.get(controlPlaneGroup) : lab.groups.get('all')?.slice(0, 1)) ?? []
   const optional = loaded.hasCluster ? [] : leaseOn.filter(host => !lab.selected.includes(host))
-  const retrySeconds = about.patienceSeconds ?? 30
+  const retrySeconds = mode.patienceSeconds ?? 30
   const { onlyRoles } = loaded
   const run = (
     options: Options,
@@ -148,11 +127,11 @@ export async function runPlaybook(
         name,
         steps: [
           recoverCheckpoints(mayChange && !options.check),
-          keepUserImages({ isUpdate: Boolean(about.editLoop && options.extra.update) }),
-          ...withLabParts(loaded.steps),
+          keepUserImages({ isUpdate: mode.isUpdate === true }),
+          ...withLabParts([...loaded.prelude, ...loaded.steps]),
         ],
         exclusive: mayChange,
-        tells: about.tells,
+        report: mode.report,
         build,
         ...(traits.buildsLab && { foldRuleFor: foldNewParts, adviseRecovery }),
       },
@@ -168,21 +147,26 @@ export async function runPlaybook(
           traits,
           ...(more.permits && { permits: more.permits }),
           ...(onlyRoles && { onlyRoles }),
-          ...(about.editLoop && !round && { planLosses: () => planLosses(name, about, options, steps, environment) }),
+          ...(mode.buildsLab && !round && { planLosses: () => planLosses({ ...invocation, options }, steps) }),
         },
         reporters: more.reporters ?? reporters,
         warnings: more.warnings ?? loaded.warnings,
         locate: search =>
-          locateLab(search, { ...traits, yes: options.yes, isNamed: options.isNamedInventory === true, recover }),
+          locateLab(search, {
+            ...traits,
+            yes: options.yes,
+            isNamed: options.isNamedInventory === true,
+            recover: mode.recover,
+          }),
         command,
-        ...(about.quiet ? {} : { stdoutClosed }),
+        ...(mode.quiet ? {} : { stdoutClosed }),
         leaseOn,
         facts: [...labFacts, ...credentialFacts(loaded.systems)],
         known: initialFacts(loaded, options),
         filesChanged: round?.filesChanged,
         async provider(context) {
           const provider = await providerFor(context, loaded.systems)
-          return traits.waitsForNoCloud ? limitCloudWaits(provider, context.lab) : provider
+          return mode.wrapProvider?.(provider, context.lab) ?? provider
         },
         connect: (context, signal) =>
           createConnector(context, { options, retrySeconds, optional, withExecLog, signal, round }),
@@ -198,36 +182,34 @@ export async function runPlaybook(
 }
 
 /** The losses that `--check` finds now. A plan that fails has those up to its failure: the run asks for others later. */
-async function planLosses(
-  name: string,
-  about: About,
-  { plan: _, execLog: __, ...options }: Options,
-  steps: Steps,
-  environment: ProgramEnvironment,
-): Promise<readonly HostLoss[]> {
+async function planLosses(invocation: Invocation, steps: StepsOfRun): Promise<readonly HostLoss[]> {
+  const { plan: _, execLog: __, ...options } = invocation.options
   const losses: HostLoss[] = []
   const collector: Reporter = {
     on: event => event.type === 'notice' && event.loss && losses.push(event.loss),
     close: () => undefined,
   }
-  await runPlaybook(name, about, { ...options, check: true }, steps, { ...environment, reporters: [collector] })
+  await runPlaybook(
+    { ...invocation, options: { ...options, check: true }, io: { ...invocation.io, reporters: [collector] } },
+    steps,
+  )
   return losses
 }
 
 async function openReporters(
-  about: About,
+  mode: Mode,
   options: Options & { readonly recap: boolean },
   asked: LabSelection,
   environment: ReporterEnvironment,
 ): Promise<PlaybookContext['reporters']> {
-  if (about.quiet) return [failureReporter(environment)]
+  if (mode.quiet) return [failureReporter(environment)]
   const { limit, only, skip, out } = options
   const fix = commandFor({ asked: { ...asked, limit, only, skip, var: options.var } }, 'up')
   const reports = {
     ...options,
     wordings,
-    ...(about.tells === 'drift' && { drift: { quiet: options.extra.quiet === true, fix } }),
-    findings: about.tells === 'findings',
+    ...(mode.report === 'drift' && { drift: { quiet: options.extra.quiet === true, fix } }),
+    findings: mode.report === 'findings',
     ...(out ? { planFile: { file: out, asked: optionsToSave(options) } } : {}),
   }
   return reportersFor(reports, environment)
@@ -248,31 +230,6 @@ const initialFacts = (
   [localHostsFact]: lab.provider === 'local',
   [resolverFact]: lab.provider === 'local' ? hostResolver() : null,
 })
-
-/** Rebuilds a lost state folder from what the provider sees: on request, or if it has certainly been deleted. */
-export const recoverOrphans =
-  (isRequested: boolean): Recover =>
-  async (providerAt, { name, key, isNew }) => {
-    const provider = await providerAt(stateFolder(key))
-    if (!isRequested && !(await provider.isOrphaned?.())) return undefined
-    if (!isNew && !(await provider.findNameConflict?.())) {
-      if (!isRequested) return undefined
-      throw usageError({
-        message: `The ${labelLab(name)} still has its state folder, so --orphans removed nothing`,
-        place: stateFolder(key),
-        next: 'To remove only the hosts that have left the inventory, run up. To remove the lab with all its data, leave out --orphans.',
-      })
-    }
-    if (!provider.recover)
-      throw usageError({
-        message: `--orphans cannot find hosts of the provider ${provider.name}`,
-        next: 'Remove virtual machines in their hypervisor. For existing hosts, use down --uninstall.',
-      })
-    const folder = await mkdtemp(join(tmpdir(), 'andamio-orphans-'))
-    await (await providerAt(folder)).recover?.()
-    for (const lost of [key, `${name}.${provider.name}`]) await recoverMirror(folder, stateFolder(lost))
-    return folder
-  }
 
 /** Printed at once, because the user no longer sees where the run stops. */
 const brokenPipeMessage = (command: string): string =>

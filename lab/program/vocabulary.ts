@@ -1,6 +1,6 @@
 // The API that a playbook receives. docs/reference/playbooks.md lists the part meant for users.
-import { ownRoles } from '../inventory/own-roles.ts'
-import { type Phases, upPhases } from './phases.ts'
+import { course } from '../course.ts'
+import * as shippedRoles from '../inventory/roles.ts'
 
 export { inOrder, parallel, play, readingAhead } from '../../engine/play/plays/play.ts'
 export { defineRole } from '../../engine/play/roles/role.ts'
@@ -12,12 +12,8 @@ export { resources } from '../../engine/resources/catalogue.ts'
 export { Secret } from '../../engine/shell/secret.ts'
 export { cluster } from '../../kube/api/cluster.ts'
 export { registry } from '../../kube/registry/target.ts'
-export { ownRoles } from '../inventory/own-roles.ts'
-export * as roles from '../inventory/roles.ts'
 export { thisMachine } from '../steps/access/credentials.ts'
 export { askToRetire } from '../steps/hosts/retire.ts'
 export { mirror } from '../steps/sources/mirror.ts'
-export * as internal from './internal.ts'
 
-/** The steps between the plays of `up`. */
-export const phases: Phases = upPhases(ownRoles)
+export const roles = { ...shippedRoles, ...course.roles }

@@ -30,7 +30,6 @@ import type { CallResult } from '../../providers/testing/fake-cli.ts'
 import { vagrantProvider } from '../../providers/vagrant/provider.ts'
 import { FakeVagrant } from '../../providers/vagrant/testing/fake-vagrant.ts'
 import { buildOf, createsHosts, locateLab, type Recover } from '../identity/locate.ts'
-import { commandsByName } from '../program/commands.mjs'
 
 export const stepOf = (perform: (run: Run) => unknown): Step => ({
   title: 'Test',
@@ -94,7 +93,7 @@ export class TestMachine {
 
   async run(name: string, lab: LabHosts, steps: readonly Step[], overrides: Overrides = {}) {
     const { check = false, yes = true, pruneData = false, isNamed = true, onEvent, recover, ...context } = overrides
-    const traits = { buildsLab: createsHosts(steps), ...commandsByName.get(name)?.traits }
+    const traits = { buildsLab: name === 'up' || createsHosts(steps), ...(name === 'restore' && { completedBy: 'up' }) }
     let folder = ''
     const noteFolder = stepOf(run => {
       folder = run.stateFolder

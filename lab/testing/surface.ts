@@ -45,7 +45,7 @@ export const readErrorCodes = (project: string): readonly string[] =>
 
 /** All sources that may define the id of a check. */
 export const readCheckSources = (project: string): string =>
-  ['systems', 'kube/checks', 'lab']
+  ['systems', 'course', 'kube/checks', 'lab']
     .flatMap(folder =>
       readdirSync(`${project}/${folder}`, { recursive: true, encoding: 'utf8' })
         .filter(file => /(?<!\.test)\.ts$/.test(file))

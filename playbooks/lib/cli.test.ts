@@ -1,6 +1,6 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, readdirSync, symlinkSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { globSync, mkdirSync, symlinkSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
@@ -9,14 +9,10 @@ const project = fileURLToPath(new URL('../..', import.meta.url))
 const cli = fileURLToPath(new URL('./cli.mjs', import.meta.url))
 const run = (...args: readonly string[]) => spawnSync(process.execPath, [cli, ...args], { encoding: 'utf8' })
 
-test('every playbook and every script for users is a command', () => {
+test('every folder with a command is in the list', () => {
   const { stdout } = run()
   const commands = [...stdout.matchAll(/^ {2}([a-z][\w-]*) {2,}\S/gm)].map(([, name]) => name)
-  const programs = ['playbooks', 'scripts'].flatMap(folder => readdirSync(`${project}${folder}`))
-  // transcript.mjs writes a page of the documentation.
-  const names = programs
-    .filter(name => name.endsWith('.mjs') && name !== 'transcript.mjs')
-    .map(name => name.slice(0, -4))
+  const names = globSync('{lab,course}/commands/*/command.mjs', { cwd: project }).map(file => basename(dirname(file)))
   expect(commands.sort()).toEqual(names.sort())
 })
 

@@ -1,13 +1,13 @@
 // @ts-check
-// `npx andamio up --check` runs playbooks/up.mjs.
+// Finds the command that `andamio` was called with.
 import { readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Command } from 'commander'
-import { isOnPath, launcher } from '../../engine/inventory/called-as.mjs'
+import { cliFile, isOnPath, launcher } from '../../engine/inventory/called-as.mjs'
 import { quietly, readArguments } from '../../engine/play/arguments/read-arguments.mjs'
 import { watchOutput } from '../../engine/process/output.mjs'
-import { commandsByName } from '../../lab/program/commands.mjs'
+import { commands } from '../../lab/program/commands.mjs'
 
 const [, file = '', ...words] = process.argv
 const isLink = basename(file) === 'andamio'
@@ -37,23 +37,20 @@ function adviseOnHabit(word) {
   if (/^(-i|--inventory)\b/.test(word)) return `options follow the command: ${typed} status --inventory NAME`
   const meant = Object.entries(synonyms).flatMap(([ours, theirs]) => (theirs.includes(word) ? [ours] : []))
   const hints = meant.map(ours => {
-    const summary = commandsByName.get(ours)?.summary
+    const summary = commands.get(ours)?.summary
     return `did you mean ${ours}?${summary ? ` (${summary})` : ''}`
   })
   return hints.join('\n        ') || undefined
 }
 
 const [name = '--help', ...args] = words[0] === 'help' ? [...words.slice(1, 2), '--help'] : words
-const found = commandsByName.get(name)
-if (found) {
-  const folder = found.program ? 'scripts' : 'playbooks'
-  const program = new URL(`../../${folder}/${name}.mjs`, import.meta.url)
-  process.argv = [process.execPath, fileURLToPath(program), ...args]
-  await import(program.href)
+if (commands.has(name)) {
+  process.argv = [process.execPath, cliFile, ...args]
+  await (await import('./playbook.mjs')).command(name)
 } else if (name === '__complete') {
   watchOutput()
   const { complete } = await import('./complete.mjs')
-  for (const candidate of complete(args)) process.stdout.write(`${candidate}\n`)
+  for (const candidate of await complete(args)) process.stdout.write(`${candidate}\n`)
 } else if (['--version', '-V', 'version'].includes(name)) {
   watchOutput()
   process.stdout.write(`${JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')).version}\n`)
@@ -61,7 +58,7 @@ if (found) {
   watchOutput()
   const command = quietly(new Command(typed).description('Builds real Kubernetes labs over SSH.'))
   command.usage('<command> [options]').option('-V, --version', 'show the version').helpCommand(false)
-  for (const [name, { group, summary }] of commandsByName)
+  for (const [name, { group, summary }] of commands)
     command.command(name).summary(summary).helpGroup(`${group} commands:`)
   const read = readArguments(command, [name])
   if ('help' in read)

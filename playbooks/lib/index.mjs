@@ -2,6 +2,6 @@
 // Exports of `import ... from 'andamio'`; the types are in index.d.mts.
 import { loadProgram } from './program.mjs'
 
-export { labPlays } from './lab-plays.mjs'
 export { playbook } from './playbook.mjs'
-export const { ageSecrets, askSecret, defineRole, resources, Secret, secretFile } = await loadProgram('library')
+export const { ageSecrets, askSecret, defineRole, labPlays, resources, Secret, secretFile } =
+  await loadProgram('library')

@@ -7,6 +7,7 @@ import {
   askSecret,
   defineRole,
   type FileOptions,
+  labPlays,
   type Resource,
   resources,
   Secret,
@@ -16,15 +17,16 @@ import {
 const types = readFileSync(new URL('./index.d.mts', import.meta.url), 'utf8')
 
 test('the package exports the same as the sources', () => {
-  expect({ ageSecrets, askSecret, defineRole, resources, Secret, secretFile }).toEqual({ ...library })
+  expect({ ageSecrets, askSecret, defineRole, labPlays, resources, Secret, secretFile }).toEqual({ ...library })
 })
 
 test('its types have every word, role and resource; if one is missing, run `npm run types`', () => {
   const lists = [...types.matchAll(/^declare namespace \w+ {\s+export {([^}]*)}/gm)].map(([, names = '']) =>
     names.split(',').map(name => name.trim().replace(/^.* /, '')),
   )
-  for (const names of [vocabulary, vocabulary.roles, vocabulary.resources].map(Object.keys))
+  for (const names of [vocabulary, vocabulary.resources].map(Object.keys))
     expect(lists.some(list => names.every(name => list.includes(name)))).toBe(true)
+  expect(Object.keys(vocabulary.roles).filter(name => !types.includes(`${name}: `))).toEqual([])
 })
 
 test('its types have no generated names, and no `any`', () => {

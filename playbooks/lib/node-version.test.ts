@@ -12,7 +12,7 @@ function runAs(version: string, args: readonly string[], env: NodeJS.ProcessEnv 
 test.each([
   ['the command', ['playbooks/lib/cli.mjs', 'up', '--help']],
   ['a playbook under zx', ['node_modules/zx/build/cli.js', 'playbooks/up.mjs', '--help']],
-  ['a script', ['scripts/list.mjs', '--help']],
+  ['a command without a lab', ['playbooks/lib/cli.mjs', 'list']],
   ['the package', ['--eval', "import('andamio')"]],
   ["the file manager's client", ['images/file-manager/client/clienteFileManager.mjs', '--help']],
 ])('%s refuses Node 18 with one message', async (_, args) => {

@@ -2,48 +2,54 @@
 // Imported by every playbook. Loading the TypeScript of the product takes longer than all else that `--help` does, so help
 // is printed before.
 import '../../engine/process/node-version.mjs'
-import { programIn } from '../../engine/inventory/called-as.mjs'
+import { ownPlaybook, programIn } from '../../engine/inventory/called-as.mjs'
 import { readOptions } from '../../engine/play/arguments/read-options.mjs'
 import { watchOutput } from '../../engine/process/output.mjs'
 import { resolveDocPaths } from '../../engine/report/manuals.mjs'
-import { describeCommand } from '../../lab/program/commands.mjs'
+import { loadCommand } from '../../lab/program/commands.mjs'
+
+/** @import { OptionsFor } from '../../engine/play/arguments/options.ts' */
+/** @import { Read } from '../../engine/play/arguments/read-arguments.mjs' */
 
 /**
- * What `playbook` awaits before it asks for the steps, when all modules of the program have been evaluated.
- * @type {(() => Promise<unknown>)[]}
- */
-export const beforeSteps = []
-
-/**
- * Runs a playbook as a program.
+ * Runs a playbook as a program. If a command has imported it as the lab's playbook, it only hands over its steps.
  * @param {string} name
- * @param {import('../../lab/program/about.ts').About} about
- * @param {import('../../lab/program/steps.ts').StepsAsWritten} steps
+ * @param {import('../../lab/program/steps.ts').About} about
+ * @param {import('../../lab/program/steps.ts').Steps} steps
+ * @returns {Promise<void>}
  */
 export async function playbook(name, about, steps) {
-  watchOutput()
-  performance.mark('andamio called')
-  const read = readOptions(name, programIn().args, about)
-  if ('help' in read) {
-    process.stdout.write(resolveDocPaths(read.help))
-    return
-  }
-  const { asProgram, loadProgram } = await import('./program.mjs')
-  const { statusOf } = await loadProgram('playbook')
-  for (const prepare of beforeSteps) await prepare()
-  performance.mark('andamio loaded')
-  // The run flattens the lists.
-  const flat = /** @type {import('../../lab/program/steps.ts').Steps} */ (steps)
-  await asProgram(() => statusOf(name, about, read, flat, process))
+  const collect = Reflect.get(globalThis, Symbol.for('andamio.collector'))
+  if (collect) return void collect(steps)
+  Reflect.set(globalThis, ownPlaybook, name)
+  await start(name, about, ({ runOwnPlaybook }, read) => runOwnPlaybook(name, about, read, steps, process))
 }
 
 /**
- * Runs a shipped playbook. Its summary and its own words come from lab/program/commands.mjs.
- * @template {import('../../lab/program/words.ts').CommandName} Name
- * @param {Name} name
- * @param {import('../../lab/program/words.ts').CommandPlaybook<Name>} definition
+ * Runs a command of lab/program/commands.mjs as a program.
+ * @param {string} name
  */
-export function command(name, { details, steps, ...rest }) {
-  const about = { ...rest, summary: describeCommand(name, details), isShipped: true }
-  return playbook(name, about, /** @type {any} */ (steps))
+export async function command(name) {
+  const about = await loadCommand(name)
+  if (about.onExit) process.once('exit', about.onExit)
+  await start(name, about, ({ runCommand }, read) => runCommand(name, read, process))
+}
+
+/**
+ * Prints the help, or runs `main`, whose status becomes that of this process.
+ * @param {string} name
+ * @param {OptionsFor} about
+ * @param {(program: typeof import('../../lab/program/playbook.ts'), read: Read) => Promise<number>} main
+ */
+async function start(name, about, main) {
+  watchOutput()
+  performance.mark('andamio called')
+  const read = readOptions(name, programIn().args, about)
+  if ('help' in read) return void process.stdout.write(resolveDocPaths(read.help))
+  const { loadProgram } = await import('./program.mjs')
+  const program = await loadProgram('playbook', name)
+  performance.mark('andamio loaded')
+  process.exitCode = await main(program, read)
+  // Sockets that a library keeps open must not keep the process alive after the last output.
+  if (process.exitCode !== 0) process.stdout.write('', () => process.exit())
 }

@@ -29,7 +29,7 @@ const written = (name: string, text: string): string => {
 describe('a playbook', () => {
   it('of the project contains no TypeScript', () => {
     const names = readdirSync(playbooks).filter(name => name.endsWith('.mjs'))
-    expect(names.length).toBeGreaterThan(6)
+    expect(names).toEqual(['down.mjs', 'up.mjs'])
     expect(names.filter(name => !isPlain(join(playbooks, name)))).toEqual([])
   })
 
@@ -56,13 +56,16 @@ describe('a playbook', () => {
 describe('the program', () => {
   const home = { ...process.env, XDG_CACHE_HOME: join(folder, 'cache'), XDG_STATE_HOME: join(folder, 'state') }
   async function run(file: string, env: NodeJS.ProcessEnv = home) {
-    const child = spawn(process.execPath, [file, '--json'], { env, stdio: ['ignore', 'pipe', 'pipe'] })
+    const child = spawn(process.execPath, [file, ...(file.endsWith('cli.mjs') ? ['status'] : []), '--json'], {
+      env,
+      stdio: ['ignore', 'pipe', 'pipe'],
+    })
     const [output, errors] = [text(child.stdout), text(child.stderr)]
     const [status] = (await once(child, 'close')) as [number]
     const [slow = ''] = /^This program starts slowly.*/m.exec(await errors) ?? []
     return { status, output: (await output).replace(/"(at|seconds|memoryBytes)":[^,}]*/g, ''), slow }
   }
-  const status = join(playbooks, 'status.mjs')
+  const status = join(playbooks, 'lib/cli.mjs')
   const cache = () => {
     const [checkout = ''] = readdirSync(join(folder, 'cache/andamio/program')).filter(name => name !== 'gone')
     const path = join(folder, 'cache/andamio/program', checkout, 'current.json')
@@ -72,14 +75,14 @@ describe('the program', () => {
   it('is bundled once, and behaves like its sources', async () => {
     const first = await run(status)
     const made = cache().manifest
-    expect(readdirSync(made.folder)).toEqual(['bundle.js', expect.stringMatching(/^status\.mjs\.\d+\.cache$/)])
+    expect(readdirSync(made.folder)).toEqual(['bundle.js', expect.stringMatching(/^status\.\d+\.cache$/)])
     expect(made.inputs.map(([path]) => path)).toContain(join(playbooks, '../lab/program/playbook.ts'))
     expect(await run(status)).toEqual(first)
     expect(cache().manifest.folder).toBe(made.folder)
     // With an import that makes it load from its sources.
     const fromSources = written(
       'status.mjs',
-      `${readFileSync(status, 'utf8').replaceAll("'./lib/", `'${playbooks}lib/`)}\nasync () => import('./a.ts')\n`,
+      `import { command } from '${playbooks}lib/playbook.mjs'\nawait command('status')\nasync () => import('./a.ts')\n`,
     )
     expect(isPlain(fromSources)).toBe(false)
     expect(await run(fromSources)).toEqual(first)
@@ -125,13 +128,14 @@ describe('the program', () => {
     const copy = join(folder, 'checkout')
     cpSync(playbooks, join(copy, 'playbooks'), { recursive: true })
     cpSync(join(playbooks, '../package.json'), join(copy, 'package.json'))
-    for (const name of ['engine', 'lab']) symlinkSync(join(playbooks, '..', name), join(copy, name))
+    for (const name of ['engine', 'inventory', 'lab', 'node_modules'])
+      symlinkSync(join(playbooks, '..', name), join(copy, name))
     const role = "defineRole({ name: 'mine', summary: 'Nothing.', resources: () => [] })"
     written('checkout/mine.mjs', `import { defineRole } from 'andamio'\nexport const mine = ${role}\n`)
     const plays = readFileSync(join(playbooks, 'up.mjs'), 'utf8').replace('[roles.base]', '[roles.base, mine]')
     const up = written('checkout/playbooks/up.mjs', `${plays}\nimport { mine } from '../mine.mjs'\n`)
     expect(execFileSync(process.execPath, [up, '--help'], { env: home, encoding: 'utf8' })).toContain('--check')
-    const [edited, shipped] = [await run(join(copy, 'playbooks/status.mjs')), await run(status)]
+    const [edited, shipped] = [await run(join(copy, 'playbooks/lib/cli.mjs')), await run(status)]
     expect([edited.status, edited.output.includes('"run.end"')]).toEqual([shipped.status, true])
   })
 

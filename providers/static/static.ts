@@ -106,7 +106,7 @@ function findKeyProblem(path: string): Problem | undefined {
     accessSync(path, constants.R_OK)
     if (/^(ssh|ecdsa|sk)-\S+ /.test(peekText(path)))
       return { message: 'is a public key', next: 'give the private key, usually the same path without .pub' }
-    // ssh, which `playbooks/ssh.mjs` runs, refuses these too.
+    // ssh, which `andamio ssh` runs, refuses these too.
     if (stat.uid === process.getuid?.() && (stat.mode & 0o077) !== 0)
       return { message: `is open to others (mode ${(stat.mode & 0o777).toString(8)})`, next: `chmod 600 ${path}` }
     return undefined

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
+import gitops from '../../course/systems/gitops/system.ts'
 import { systemsFact } from '../../kube/systems/system.ts'
-import gitops from '../../systems/gitops/system.ts'
 import policies from '../../systems/policies/system.ts'
 import volumes from '../../systems/volumes/system.ts'
 import { changesOnEmptyHost, names, resourcesOf, viewOf } from '../testing/role-fixture.ts'

@@ -1,3 +1,4 @@
+import fileManager from '../../course/systems/file-manager/system.ts'
 import type { Fact } from '../../engine/play/roles/fact.ts'
 import { type AnyRole, type RoleView, resolveVars } from '../../engine/play/roles/role.ts'
 import type { Json } from '../../engine/report/events.ts'
@@ -6,7 +7,6 @@ import { type AnyResource, absent, flatResources } from '../../engine/resource/r
 import { sha256 } from '../../engine/resources/content.ts'
 import { secretDigest } from '../../engine/shell/secret.ts'
 import { systemsFact } from '../../kube/systems/system.ts'
-import fileManager from '../../systems/file-manager/system.ts'
 import probe from '../../systems/probe/system.ts'
 
 /** A lab of five hosts for tests, some perhaps without an address yet, with facts of earlier steps. */

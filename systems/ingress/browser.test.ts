@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
+import rollouts from '../../course/systems/rollouts/system.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { credentialsFact, ingressAddressesFact } from '../../kube/systems/credentials.ts'
 import { systemsFact } from '../../kube/systems/system.ts'
 import { clients } from '../../roles/clients/role.ts'
 import { changesOnEmptyHost, resourcesOf, viewOf } from '../../roles/testing/role-fixture.ts'
-import rollouts from '../rollouts/system.ts'
 import { describeAccess } from './browser.ts'
 import ingress from './system.ts'
 

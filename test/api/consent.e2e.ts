@@ -294,7 +294,7 @@ const elsewhere = {
 test('every file that declares a loss for --yes is in the table', () => {
   const root = fileURLToPath(new URL('../..', import.meta.url))
   const matches = (file: string, pattern: RegExp): boolean => pattern.test(readFileSync(join(root, file), 'utf8'))
-  const declaring = ['engine', 'kube', 'lab', 'providers', 'roles', 'systems']
+  const declaring = ['course', 'engine', 'kube', 'lab', 'providers', 'roles', 'systems']
     .flatMap(top => readdirSync(join(root, top), { recursive: true, encoding: 'utf8' }).map(file => join(top, file)))
     .filter(
       file =>

@@ -7,9 +7,9 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, expect } from 'vitest'
 import { parse, stringify } from 'yaml'
+import type { Result } from '../../course/commands/grade/result.ts'
 import { Sink } from '../../engine/report/samples/sink.ts'
-import type { Result } from '../../lab/commands/grade/result.ts'
-import { gradeProgram } from '../../scripts/grade-program.ts'
+import { callCommand } from '../../lab/testing/in-process.ts'
 import { fileManagerMistakes } from '../support/file-manager-lab/mistakes.ts'
 import { figure } from '../support/log.ts'
 import { Cluster } from '../support/manifests/cluster.ts'
@@ -35,7 +35,7 @@ async function grade(rubric: string, config = kubeconfig, ...flags: readonly str
   const [out, output] = [join(folder, 'result.json'), new Sink()]
   const args = [rubric, '--kubeconfig', config, '--out', out, ...flags]
   rmSync(out, { force: true })
-  const exit = await gradeProgram(args, { argv: args, env: {}, stdout: output, stderr: output })
+  const exit = await callCommand('grade', args, { env: {}, stdout: output, stderr: output })
   expect([0, 3, 70], output.text).toContain(exit)
   expect(output.text + readFileSync(out, 'utf8')).not.toMatch(/hunter|aHVud/)
   return JSON.parse(readFileSync(out, 'utf8'))
@@ -136,7 +136,7 @@ step('certificate files and tokens work; what a token may not read is not graded
   await grade(shop)
   const [out, output] = [join(folder, 'result.json'), new Sink()]
   const [earlier, args] = [readFileSync(out, 'utf8'), [shop, '--kubeconfig', expired, '--out', out]]
-  expect(await gradeProgram(args, { argv: args, env: {}, stdout: output, stderr: output })).not.toBe(0)
+  expect(await callCommand('grade', args, { env: {}, stdout: output, stderr: output })).not.toBe(0)
   expect(output.text).toContain(`the earlier result stays in ${out}`)
   expect(readFileSync(out, 'utf8')).toBe(earlier)
 })

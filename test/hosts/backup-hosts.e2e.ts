@@ -22,7 +22,7 @@ import { fixtureOf, listBackups } from '../../lab/testing/releases.ts'
 import { clusterUid, configOf, defineEtcdHost, lostClusterUid, ourKeyFile } from '../support/etcd-host.ts'
 import { figure } from '../support/log.ts'
 import { type NativeHost, startNativeHosts } from '../support/native-host.ts'
-import { changedIds, type PlaybookResult, project, startCommand } from '../support/run-playbook.ts'
+import { changedIds, commandLine, type PlaybookResult, project, startCommand } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
 const { hosts, sshConfig, folder, remove } = await startNativeHosts(['cp', 'nfs'])
@@ -34,13 +34,13 @@ const [archive, stateFolder] = [at('own.tar.age'), at('state/andamio/own')]
 
 /** `restore` ends where kubeadm would start the cluster. */
 const playbooks = {
-  backup: 'playbooks/backup.mjs',
-  plan: 'playbooks/restore.mjs',
+  backup: 'backup',
+  plan: 'restore',
   restore: at('restore.mjs'),
   timer: at('timer.mjs'),
 }
 const start = (name: keyof typeof playbooks, ...args: string[]) =>
-  startCommand(name, ['node_modules/.bin/zx', playbooks[name], '--json', '-i', at('lab.yaml'), ...args], env)
+  startCommand(name, [...commandLine(playbooks[name]), '--json', '-i', at('lab.yaml'), ...args], env)
 const run = (...args: Parameters<typeof start>) => start(...args).done
 
 async function succeed(...args: Parameters<typeof start>): Promise<PlaybookResult> {

@@ -44,7 +44,7 @@ const prints = (text: string, exit: unknown = 0) => ({ exit, output: expect.stri
 
 beforeAll(async () => {
   await lab.succeed('up')
-  const print = `node ${join(project, 'playbooks/ssh-config.mjs')} --inventory lab.yaml`
+  const print = `node ${join(project, 'playbooks/lib/cli.mjs')} ssh-config --inventory lab.yaml`
   expect(await run(`${print} >lab.ssh; ${print} --ansible >hosts.yml`)).toEqual({ exit: 0, output: '' })
 }, firstUp)
 

@@ -25,7 +25,7 @@ const disruptive = [...onAnyLab, 'S4-29', 'S4-25-takeover', 'S4-24-stop', 'S4-07
 
 async function interrupt(lab: TestLab): Promise<void> {
   // Without npx, which would pass an interrupt on a second time.
-  const command = ['node', 'playbooks/verify.mjs', '--json', '--inventory', lab.inventory]
+  const command = ['node', 'playbooks/lib/cli.mjs', 'verify', '--json', '--inventory', lab.inventory]
   const running = startCommand('verify', [...command, 'cluster', '--yes', '--disturb', '--id', 'S4-13-stop'], lab.env)
   const wait = await running.until(event => event.type === 'wait' && event.what.endsWith('to be NotReady'))
   assert(wait?.type === 'wait', 'the check has stopped a kubelet')

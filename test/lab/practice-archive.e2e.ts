@@ -28,7 +28,7 @@ async function up() {
 step(
   'the package is installed, and the archive leaves nothing to build',
   async () => {
-    const args = ['scripts/mirror.mjs', '--export', archive, '--inventory', 'release/archive.yaml']
+    const args = ['playbooks/lib/cli.mjs', 'mirror', '--export', archive, '--inventory', 'scripts/release/archive.yaml']
     execFileSync(process.execPath, args, { cwd: project, stdio: 'inherit' })
     const install = sh`mkdir -p ${installed}; cd ${installed}; echo {} >package.json
 npm install --prefer-offline "./$(npm pack --silent ${project})"; chown -R ${user.uid}:${user.uid} . ${archive}`

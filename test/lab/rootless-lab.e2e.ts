@@ -12,7 +12,7 @@ import { expectShown, readSection } from '../support/first-lab.ts'
 import { firstUp } from '../support/lab-fixture.ts'
 import { figure, say } from '../support/log.ts'
 import { runScript } from '../support/ordinary-user.ts'
-import { changedIds, startCommand } from '../support/run-playbook.ts'
+import { changedIds, commandLine, startCommand } from '../support/run-playbook.ts'
 import { minutes, step } from '../support/step.ts'
 
 const laptop = useDebianLaptop()
@@ -23,7 +23,7 @@ let secondsAsleep = 0
 function start(playbook: string, ...args: readonly string[]) {
   const later =
     secondsAsleep > 0 ? ['NO_FAKE_STAT=1', 'faketime', '--exclude-monotonic', '-f', `+${secondsAsleep}`] : []
-  const command = ['npx', 'zx', `playbooks/${playbook}.mjs`, '--json', ...args]
+  const command = [...commandLine(playbook), '--json', ...args]
   return startCommand(playbook, [...laptop.asUser(), ...later, ...command])
 }
 

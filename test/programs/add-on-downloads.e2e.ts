@@ -105,7 +105,7 @@ test("Traefik's image has the download on top of the mirror's Debian", async () 
   expect(await buildImages(['ingress'], base)).toEqual({ exit: 0, output })
 })
 
-test.each(['practice', 'release/archive.yaml'])(
+test.each(['practice', 'scripts/release/archive.yaml'])(
   'the plan of %s names the downloads, and counts the images',
   async inventory => {
     const { exit, output } = await run([...andamio, 'up', '--check', '-i', inventory])

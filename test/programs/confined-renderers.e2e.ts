@@ -19,9 +19,9 @@ beforeAll(async () => {
 
 /** The real `init` and `up --check`, without a lab. A submission that gets a plan has the note `planned`. */
 const gradeScript = `
-import { gradeClass } from './lab/commands/grade/class/class.ts'
-import { runCommand } from './lab/commands/grade/class/commands.ts'
-import { parseRubric } from './lab/commands/grade/rubric.ts'
+import { gradeClass } from './course/commands/grade/class/class.ts'
+import { runCommand } from './course/commands/grade/class/commands.ts'
+import { parseRubric } from './course/commands/grade/rubric.ts'
 const [, submissions, out] = process.argv
 const rubric = parseRubric('shop.yaml', 'name: shop\\nchecks: [{ id: web, points: 1, get: cm/web }]')
 async function run(args, options) {

@@ -51,7 +51,7 @@ step(
     )
     expect(await stepsToBuild(cacheFolder(), firstLabSteps), 'steps that are still missing').toEqual([])
     const begun = performance.now()
-    await run('npx', ['zx', 'scripts/mirror.mjs'], { cwd: project })
+    await run('npx', ['andamio', 'mirror'], { cwd: project })
     figure('second call', (performance.now() - begun) / 1000, { atMost: 3 }, 's')
     const looks = await Promise.all(mirrorSteps.map(look))
     figure('the longest check whether a step is built', Math.max(...looks), { atMost: 50 }, 'ms')

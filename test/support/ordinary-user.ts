@@ -15,7 +15,7 @@ import { folderOf } from '../../mirror/step-key.ts'
 import { mirrorSteps } from '../../mirror/steps.ts'
 import { runLocalScript } from '../../providers/local/command.ts'
 import { maxMapCount, raiseSysctl, releaseSysctl, requiredMapCount } from '../../providers/local/shared-sysctl.ts'
-import { type PlaybookResult, project, startCommand } from './run-playbook.ts'
+import { commandLine, type PlaybookResult, project, startCommand } from './run-playbook.ts'
 import { recordStarted } from './started.ts'
 
 export function useOrdinaryUser(compiled: readonly MirrorStep[], name?: string) {
@@ -115,7 +115,7 @@ mkdir -p ${checkout}; chmod 0755 .; chmod 0750 home; chown -R ${uid}:${uid} home
     /** As a reboot of the machine does. */
     killAll,
     run: (playbook: string, ...args: readonly string[]): Promise<PlaybookResult> =>
-      startCommand(playbook, [...within, 'npx', 'zx', `playbooks/${playbook}.mjs`, '--json', ...args]).done,
+      startCommand(playbook, [...within, ...commandLine(playbook), '--json', ...args]).done,
     sh: (script: string) => runScript(within, script),
   }
 }

@@ -23,6 +23,14 @@ export interface RunningPlaybook {
   kill(signal: NodeJS.Signals): void
 }
 
+/** How a user starts a command in the checkout, or the playbook at a path. */
+export function commandLine(name: string): readonly string[] {
+  if (name.includes('/')) return ['npx', 'zx', name]
+  return ['up', 'down'].includes(name)
+    ? ['npx', 'zx', `playbooks/${name}.mjs`]
+    : ['node', 'playbooks/lib/cli.mjs', name]
+}
+
 /**
  * Starts a playbook as a user does, with `--json`, and prints its text output. `name` is one of the project's
  * playbooks, or the path of another one. `within` is a prefix of the command, which selects where it runs.
@@ -33,7 +41,7 @@ export function startPlaybook(
   env: NodeJS.ProcessEnv = {},
   within: readonly string[] = [],
 ): RunningPlaybook {
-  const words = ['npx', 'zx', name.includes('/') ? name : `playbooks/${name}.mjs`, '--json', ...args]
+  const words = [...commandLine(name), '--json', ...args]
   return startCommand(name, [...within, ...words], env)
 }
 

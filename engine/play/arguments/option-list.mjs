@@ -3,7 +3,14 @@ import { readdirSync } from 'node:fs'
 
 /**
  * A flag as commander writes it: `-i, --inventory <name|path>`.
- * @typedef {{ readonly flags: string, readonly help: string, readonly repeats?: boolean }} Flag
+ * @typedef {object} Flag
+ * @property {string} flags
+ * @property {string} help
+ * @property {boolean} [repeats]
+ * @property {boolean} [required]
+ * @property {readonly string[]} [choices]
+ * @property {string} [default]
+ * @property {readonly string[]} [conflicts] The names of flags that exclude it.
  */
 
 /** @typedef {keyof typeof sharedFlags} SharedFlag */

@@ -131,6 +131,12 @@ function refuseContradictions(given: Readonly<Record<string, unknown>>): void {
     throw usageError({ message: '--out requires --check', next: 'add --check, which creates the plan' })
 }
 
+export interface Argument extends Pick<Flag, 'help' | 'choices' | 'default'> {
+  readonly name: string
+  /** True by default. */
+  readonly required?: boolean
+}
+
 /** Describes a playbook: used to parse its arguments and to generate its `--help`. */
 export interface OptionsFor {
   /** One sentence: what the playbook does. */
@@ -140,9 +146,14 @@ export interface OptionsFor {
   /** Flags of this playbook only. */
   readonly extraOptions?: readonly Flag[]
   /** Positional arguments, in order; by default any argument is refused. */
-  readonly args?: readonly { readonly name: string; readonly help: string; readonly required?: boolean }[]
+  readonly args?: readonly Argument[]
   /** Further arguments, passed on to another program; after `--`, or with `flags`, they may look like flags. */
-  readonly rest?: { readonly name: string; readonly help: string; readonly flags?: boolean }
+  readonly rest?: {
+    readonly name: string
+    readonly help: string
+    readonly flags?: boolean
+    readonly required?: boolean
+  }
   /** Lines below `Examples:`, without the program's name: `--check  what would change`. By default the name alone. */
   readonly examples?: readonly string[]
   /** Exit statuses it can end with; all by default. */

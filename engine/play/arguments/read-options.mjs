@@ -1,12 +1,12 @@
 // @ts-check
 // Plain JavaScript: see read-arguments.mjs.
-import { Command, InvalidArgumentError, Option } from 'commander'
+import { Argument, Command, InvalidArgumentError, Option } from 'commander'
 import { calledAs } from '../../inventory/called-as.mjs'
 import { helpFooter } from './help-footer.mjs'
 import { listBuiltinInventories, sharedFlags } from './option-list.mjs'
 import { acceptDryRun, quietly, readArguments } from './read-arguments.mjs'
 
-/** @import { SharedFlag } from './option-list.mjs' */
+/** @import { Flag, SharedFlag } from './option-list.mjs' */
 /** @import { OptionsFor } from './options.ts' */
 /** @import { Read } from './read-arguments.mjs' */
 
@@ -19,7 +19,7 @@ import { acceptDryRun, quietly, readArguments } from './read-arguments.mjs'
  */
 export function readOptions(playbook, argv, about) {
   const called = calledAs(playbook)
-  const read = readArguments(commandFor(called, about), about.rest?.flags ? separateRest(argv) : argv)
+  const read = readArguments(createParser(called, about), about.rest?.flags ? separateRest(argv) : argv)
   return 'help' in read ? { help: read.help + helpFooter(called, about) } : read
 }
 
@@ -40,13 +40,14 @@ function separateRest(argv) {
  * @param {string} called
  * @param {OptionsFor} about
  */
-function commandFor(called, { summary, uses, extraOptions, args, rest }) {
+export function createParser(called, { summary, uses, extraOptions, args, rest }) {
   const command = quietly(new Command(called).description(summary))
-  for (const { name, help, required = true } of args ?? []) command.argument(required ? `<${name}>` : `[${name}]`, help)
-  if (rest) command.argument(`[${rest.name}...]`, rest.help)
-  const own = (extraOptions ?? []).map(({ flags, help, repeats }) =>
-    (repeats ? repeatable : valued)(new Option(flags, help)),
-  )
+  for (const { name, help, required = true, choices, default: byDefault } of args ?? []) {
+    const argument = new Argument(required ? `<${name}>` : `[${name}]`, help).default(byDefault)
+    command.addArgument(choices ? argument.choices(choices) : argument)
+  }
+  if (rest) command.argument(rest.required ? `<${rest.name}...>` : `[${rest.name}...]`, rest.help)
+  const own = (extraOptions ?? []).map(ownOption)
   const shared = (uses ?? /** @type {SharedFlag[]} */ (Object.keys(sharedFlags)))
     .map(optionFor)
     // An own flag of the playbook wins over a shared one of that name.
@@ -55,7 +56,16 @@ function commandFor(called, { summary, uses, extraOptions, args, rest }) {
   const others = shared.filter(option => !first.includes(option))
   for (const option of [...first, ...own]) command.addOption(option)
   for (const option of others) command.addOption(others.length > 2 ? option.helpGroup('More options:') : option)
-  return shared.some(({ long }) => long === '--check') ? acceptDryRun(command) : command
+  return acceptDryRun(command)
+}
+
+/** @param {Flag} flag */
+function ownOption({ flags, help, repeats, required = false, choices, default: byDefault, conflicts = [] }) {
+  const option = new Option(flags, help)
+    .default(byDefault)
+    .makeOptionMandatory(required)
+    .conflicts([...conflicts])
+  return choices ? option.choices(choices) : (repeats ? repeatable : valued)(option)
 }
 
 /** The help begins with these, and goes on with the playbook's own flags. */

@@ -67,7 +67,7 @@ export function prepareList(run: Run, target: string, wanted: readonly RoleResou
     return all
   }
   // A step that runs every time is no drift, and neither is the absence of its temporary file.
-  const skipsRoutine = run.playbook.tells === 'drift' && wanted.some(({ resource }) => resource.always)
+  const skipsRoutine = run.playbook.report === 'drift' && wanted.some(({ resource }) => resource.always)
   return mergeDuplicates(wanted).map(({ role, resource }): RoleResource => {
     if (skipsRoutine && resource.isSettled)
       return { role, resource: { ...resource, diff: current => remainingChanges(resource, current) } }

@@ -37,19 +37,7 @@ export async function loadRole(
       `relative to ${folder}, it is not a file, a folder with ${mainFiles.join(' or ')}, or an installed package`,
       'Correct the path, or install the package.',
     )
-  if (existsSync(file)) {
-    const bytes = readFileSync(file)
-    if (bytes.includes(0)) throw invalid('it is saved as UTF-16, which Node does not read', 'Save it as UTF-8.', file)
-    // Node would replace the letters of Latin-1 silently.
-    toText(bytes, file, { isJavaScript: true })
-  }
-  if (/\.m?ts$/.test(file)) enableTypeScript()
-  const { default: role } = await import(pathToFileURL(file).href).catch((error: NodeJS.ErrnoException) => {
-    if (error instanceof AndamioError) throw error
-    const line =
-      error instanceof SyntaxError && file.endsWith('js') ? syntaxErrorLine(file) : playbookFailure(error)?.place
-    throw invalid(error.message, adviceFor(error), line)
-  })
+  const { default: role } = await importUserModule(file, invalid)
   if (!isDefinedRole(role) || typeof role.name !== 'string' || typeof role.resources !== 'function')
     throw invalid('its default export is not a role', 'Write export default defineRole({ name, resources }).')
   return {
@@ -60,6 +48,23 @@ export async function loadRole(
       resources: (vars, view) => inStrictMode(() => role.resources(vars, view)),
     },
   }
+}
+
+/** Imports a role or playbook. Throws what `invalid` makes of the cause, the next step and the faulty line. */
+export async function importUserModule(file: string, invalid: (cause: string, next: string, at?: string) => Error) {
+  if (existsSync(file)) {
+    const bytes = readFileSync(file)
+    if (bytes.includes(0)) throw invalid('it is saved as UTF-16, which Node does not read', 'Save it as UTF-8.', file)
+    // Node would replace the letters of Latin-1 silently.
+    toText(bytes, file, { isJavaScript: true })
+  }
+  if (/\.m?ts$/.test(file)) enableTypeScript()
+  return import(pathToFileURL(file).href).catch((error: NodeJS.ErrnoException) => {
+    if (error instanceof AndamioError) throw error
+    const line =
+      error instanceof SyntaxError && file.endsWith('js') ? syntaxErrorLine(file) : playbookFailure(error)?.place
+    throw invalid(error.message, adviceFor(error), line)
+  })
 }
 
 function findFile(path: string): string | undefined {
@@ -101,5 +106,5 @@ function adviceFor({ code = '', message }: NodeJS.ErrnoException): string {
     return "Import a file by its whole name, as in './helper.ts' or './helper.mjs'."
   if (code.startsWith('ERR_REQUIRE') || message.includes('outside a module'))
     return 'Name the file .mjs or .mts, or set "type": "module" in package.json.'
-  return 'Fix the role, then run the same command again.'
+  return 'Fix that file, then run the same command again.'
 }

@@ -82,11 +82,11 @@ it('reads again after a step has written without a resource', async () => {
 })
 
 it('evaluates the roles again after a step has provided a fact', async () => {
-  const tells = step(async run => run.facts.set('content', 'new'))
+  const provides = step(async run => run.facts.set('content', 'new'))
   const later = playOf('later', ({ lab }) => [
     file({ path: '/srv/a', content: lab.fact<string>('content').value ?? 'old' }),
   ])
-  expect((await run(readingAhead(awaitReads, tells, later), { check: true })).outcomes).toEqual(['would-change'])
+  expect((await run(readingAhead(awaitReads, provides, later), { check: true })).outcomes).toEqual(['would-change'])
 })
 
 it('leaves an error to the play that has it', async () => {

@@ -52,7 +52,7 @@ export class Run implements RunCore {
   /** The playbook that is performed. */
   playbook: {
     readonly steps: readonly { readonly rolesOn?: ((run: Run, target: string) => readonly AnyRole[]) | undefined }[]
-    readonly tells?: string | undefined
+    readonly report?: string | undefined
   } = { steps: [] }
 
   readonly #warnings = new Set<string>()

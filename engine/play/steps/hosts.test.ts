@@ -52,7 +52,7 @@ test('removing a lab can be interrupted anywhere: all hosts stop first, and the 
 
 test('drift counts a setting that does not hold, and a restore only warns of it', () => {
   const [drift, restore] = [createRun({}), createRun({})]
-  drift.playbook = { steps: [], tells: 'drift' }
+  drift.playbook = { steps: [], report: 'drift' }
   restore.gate.isRestoring = true
   for (const run of [drift, restore]) refuseUnapplied(run, ['a is too small'])
   expect([drift.results.counts.get('lab')?.changed, restore.ending.reminders]).toEqual([1, ['a is too small']])

@@ -53,7 +53,7 @@ export function hosts(): Step {
  * differences. A restore only warns, because it must be able to bring the data back.
  */
 export function refuseUnapplied(run: Run, differences: readonly string[]): void {
-  if (differences.length > 0 && !run.playbook.tells && !run.gate.isRestoring)
+  if (differences.length > 0 && !run.playbook.report && !run.gate.isRestoring)
     throw usageError({
       code: 'setting-not-applied',
       message: 'The inventory has settings that this run cannot apply',
@@ -62,7 +62,7 @@ export function refuseUnapplied(run: Run, differences: readonly string[]): void 
     })
   for (const text of differences) {
     run.ending.remind(text)
-    if (run.playbook.tells === 'drift') run.results.count(sharedTarget, 'changed')
+    if (run.playbook.report === 'drift') run.results.count(sharedTarget, 'changed')
   }
 }
 

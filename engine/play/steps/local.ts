@@ -151,7 +151,7 @@ export function localStep(task: LocalTask): Step {
       }
       await playResources(run, title, sharedTarget, [{ role: '', resource }])
       run.localFiles.acceptLocalResults.push(() => recordResult(file, task))
-      if (isDone || !run.options.check || (task.always && run.playbook.tells === 'drift')) return
+      if (isDone || !run.options.check || (task.always && run.playbook.report === 'drift')) return
       run.localFiles.skippedLocal = title
       run.ahead.discard()
     },

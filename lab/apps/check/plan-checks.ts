@@ -16,7 +16,6 @@ import { buildFor, systemImages } from '../../../kube/systems/images.ts'
 import { type AnySystem, systemsFact, systemsOf } from '../../../kube/systems/system.ts'
 import { platformOf } from '../../../roles/images/role.ts'
 import { labObjects } from '../../../roles/manifests/role.ts'
-import { appliesManifests } from '../../inventory/lab-apps.ts'
 import { systems } from '../../inventory/lab-systems.ts'
 import * as roles from '../../inventory/roles.ts'
 import type { App } from '../read/app.ts'
@@ -45,12 +44,14 @@ interface Files {
 }
 
 /**
- * If the run applies manifests, validates them and the Dockerfiles before any prompt or connection. Throws one error
- * with all mistakes and warnings. Otherwise returns `steps` plus the steps that report the findings.
+ * Validates the manifests and Dockerfiles before any prompt or connection, and throws one error with all mistakes and
+ * warnings. Otherwise returns the steps that report the findings: at the start of the run, and before it applies them.
  */
-export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: readonly string[]): readonly Step[] {
+export function checkFiles(
+  files: Files,
+  onlyRoles?: readonly string[],
+): Record<'first' | 'beforeApply', readonly Step[]> {
   const { lab, apps } = files
-  if (!appliesManifests(steps)) return steps
   const [controlPlane = ''] = lab.groups.get(controlPlaneGroup) ?? []
   const isLeftOut = onlyRoles?.includes(roles.manifests.name) === false || !lab.selected.includes(controlPlane)
   const { catalog, mistakes = [] } = isLeftOut ? {} : checkSystems(files)
@@ -76,12 +77,10 @@ export function checkFiles(steps: readonly Step[], files: Files, onlyRoles?: rea
   const { first, beforeApply } = reportFindings(findings, objects, images, unbuilt, run =>
     findForeignCpus(run, appObjects, buildsOf(apps)),
   )
-  const applying = steps.findIndex(step => appliesManifests([step]))
-  return [
-    describeApps(selected, images, warnings),
-    first,
-    ...steps.toSpliced(applying, 0, beforeApply, ...checkTraefik(appObjects, apps)),
-  ]
+  return {
+    first: [describeApps(selected, images, warnings), first],
+    beforeApply: [beforeApply, ...checkTraefik(appObjects, apps)],
+  }
 }
 
 /** The shipped systems are skipped to save time: their tests lint them. */

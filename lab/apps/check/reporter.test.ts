@@ -24,7 +24,7 @@ import {
   type Workload,
   withMetadata,
 } from '../../../kube/manifest/testing/objects.ts'
-import { labPlays } from '../../../playbooks/lib/lab-plays.mjs'
+import { labPlays } from '../../program/library.ts'
 import type { Steps } from '../../program/steps.ts'
 import { runInProcess } from '../../testing/in-process.ts'
 import { listImageUses } from './image-origins.ts'

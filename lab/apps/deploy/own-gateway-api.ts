@@ -5,18 +5,13 @@ import type { Run } from '../../../engine/play/run/run.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { hasForeignCrds } from '../../../kube/manifest/gateway/status.ts'
 import { type AnySystem, systemsFact } from '../../../kube/systems/system.ts'
-import { manifests } from '../../../roles/manifests/role.ts'
 
 const timeoutMs = 10_000
 
-/** Adds the check as the first step, and again before manifests are applied, because the lab may have been stopped. */
-export function keepOwnGatewayApi(
-  steps: readonly Step[],
-  isReadOnly: boolean,
-  readAsWritten: () => Promise<readonly AnySystem[]>,
-): readonly Step[] {
+/** A run performs this step first, and again before manifests are applied, because the lab may have been stopped. */
+export function keepOwnGatewayApi(isReadOnly: boolean, readAsWritten: () => Promise<readonly AnySystem[]>): Step {
   let isKept = false
-  const check = defineStep({
+  return defineStep({
     title: 'Look for a Gateway API that was installed by hand',
     async perform(run) {
       if (isKept) return
@@ -31,9 +26,6 @@ export function keepOwnGatewayApi(
       if (!isReadOnly) run.ending.note(text)
     },
   })
-  const manifestsIndex = steps.findIndex(({ roles }) => roles.some(({ name }) => name === manifests.name))
-  if (manifestsIndex >= 0) return [check, ...steps.toSpliced(manifestsIndex, 0, check)]
-  return isReadOnly && steps.some(step => !step.offline && !step.anyLab) ? [check, ...steps] : steps
 }
 
 /** Opens a separate API session, because the run may later replace the control plane. */

@@ -15,7 +15,7 @@ import { images } from '../../../roles/images/role.ts'
 import { manifests } from '../../../roles/manifests/role.ts'
 import { writeLabProject } from '../../testing/plan-project.ts'
 import { readApps } from '../read/app.ts'
-import { withPrebuild } from './prebuild.ts'
+import { prebuildSteps } from './prebuild.ts'
 
 const files = {
   'src/main.c': 'one',
@@ -40,7 +40,12 @@ function writeProject() {
         tag = systemImages(systemsOf(run.view(sharedTarget)), 'linux/amd64', 'shop')[0]?.context.tag
       },
     })
-    const result = await up({ entry: entryWith(...commands), args, env, steps: () => [note] })
+    const result = await up({
+      entry: entryWith(...commands),
+      args,
+      env,
+      steps: ({ phases }) => [phases.preflight()[0], note],
+    })
     return { ...result, tag, outcomes: outcomesOf(result.events) }
   }
   return { folder, up, deploy, program: join(folder, 'image/tally') }
@@ -177,8 +182,14 @@ test('--watch sees the sources, and not the program', async () => {
 })
 
 test('a playbook that builds no images runs no command', async () => {
-  const steps = [defineStep({ title: 'Restart', roles: [manifests], perform: async () => undefined })]
-  expect(withPrebuild(steps, await readApp('true'))).toEqual(steps)
+  const { up, program } = writeProject()
+  const restart = defineStep({ title: 'Restart', roles: [manifests], perform: async () => undefined })
+  const { exit } = await up({
+    entry: entryWith(compile),
+    args: [],
+    steps: ({ phases }) => [phases.preflight()[0], restart],
+  })
+  expect([exit, existsSync(program)]).toEqual([0, false])
 })
 
 test.each([
@@ -189,7 +200,9 @@ test.each([
   vi.stubEnv('XDG_CACHE_HOME', join(folder, 'cache'))
   const push = defineStep({ title: 'Push', roles: [images], perform: async () => expect.unreachable() })
   const interrupt = new AbortController()
-  const running = performSteps(withPrebuild([push], { lab, apps, timeoutSeconds }), { stdoutClosed: interrupt.signal })
+  const running = performSteps([...prebuildSteps({ lab, apps, timeoutSeconds }), push], {
+    stdoutClosed: interrupt.signal,
+  })
   if (status === 130) {
     await expect.poll(() => existsSync(join(folder, 'started')), { timeout: 30_000 }).toBe(true)
     interrupt.abort()

@@ -33,15 +33,14 @@ interface Options {
   readonly timeoutSeconds?: number
 }
 
-/** If the steps build images, puts the commands before all of them: a failure then leaves the lab as it is. */
-export function withPrebuild(steps: readonly Step[], options: Options): readonly Step[] {
+/** One step with all commands, or none if the run builds no image. */
+export function prebuildSteps(options: Options): readonly Step[] {
   const { lab, onlyRoles, around = work => work() } = options
   const apps = options.apps.filter(({ prebuild }) => prebuild.length > 0)
-  const playsImages = steps.some(({ roles }) => roles.some(({ name }) => name === images.name))
   const needsTags = [labRegistry.group, controlPlaneGroup].some(group =>
     lab.groups.get(group)?.some(host => lab.selected.includes(host)),
   )
-  if (apps.length === 0 || !playsImages || !needsTags || onlyRoles?.includes(images.name) === false) return steps
+  if (apps.length === 0 || !needsTags || onlyRoles?.includes(images.name) === false) return []
   const commands = apps.map(({ system, prebuild }) => ({
     app: system.name,
     steps: prebuild.map((command, index) => toStep(command, prebuild.slice(index + 1), options)),
@@ -58,7 +57,7 @@ export function withPrebuild(steps: readonly Step[], options: Options): readonly
       forgetImages(system, { isPending: pending.includes(system.name) })
   }
   const plays = commands.flatMap(({ steps }) => steps.flatMap(step => step.plays ?? []))
-  return [defineStep({ title: 'Prebuild the apps', plays, perform: run => around(() => perform(run)) }), ...steps]
+  return [defineStep({ title: 'Prebuild the apps', plays, perform: run => around(() => perform(run)) })]
 }
 
 /** Go takes its target from the terminal's environment, so other values give another program. */

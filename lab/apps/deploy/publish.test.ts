@@ -17,12 +17,14 @@ import { writeFiles } from '../../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { saveImages } from '../../../kube/images/testing/saved.ts'
 import { systemsFact } from '../../../kube/systems/system.ts'
+import type { Job } from '../../commands/command.ts'
 import { writeScratchInventory } from '../../commands/smoke/scratch-inventory.ts'
-import * as words from '../../program/vocabulary.ts'
+import { ownRoles } from '../../inventory/own-roles.ts'
+import { createStages } from '../../program/stages.ts'
 import { fillsExportFact } from '../../steps/storage/export-move.ts'
-import { importDefinition } from '../../testing/in-process.ts'
 import { type App, readApps } from '../read/app.ts'
 import { pod } from '../testing/project.ts'
+import { Deployment } from './deployment.ts'
 import { checkPublications, publishImages } from './publish.ts'
 
 const folder = useEmptyFolder()
@@ -205,15 +207,15 @@ describe('the registry gets no push', () => {
   })
 
   /** Those steps of `up --app` that concern publishing. */
-  async function listSteps(extra: object): Promise<readonly Step[]> {
-    const [, , steps] = await importDefinition('up')
-    const all = await steps(words as never, { values: { app: 'shop' }, extra } as never)
+  function listSteps(job: Job): readonly Step[] {
+    const stages = createStages({ job, ownRoles, deployment: new Deployment(), mayOverlap: false })
+    const all = [...stages.askFirst(), ...stages.publishImages()]
     return all.filter(({ title }) => /publish/i.test(title))
   }
 
   test('from --watch', async () => {
-    expect(await listSteps({}), 'the steps without --watch').toHaveLength(2)
-    expect(await up('one', {}, { steps: await listSteps({ watch: true }) })).toEqual([])
+    expect(listSteps('app'), 'the steps without --watch').toHaveLength(2)
+    expect(await up('one', {}, { steps: listSteps('watch') })).toEqual([])
   })
 
   test('from restore', async () => {

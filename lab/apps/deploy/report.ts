@@ -19,15 +19,14 @@ import { toError, toJson, type Verdict } from '../observe/verdict.ts'
 const title = 'Check the apps'
 
 /** Lets a run succeed only if its apps work. Changes nothing. */
-export const checkApps = (): Step =>
+export const checkApps = ({ isRepeatable = true } = {}): Step =>
   defineStep({
     title,
     judges: true,
     async perform(run) {
       const { check, onlyRoles } = run.options
       if (check || run.hosts.isPartial || onlyRoles?.includes(manifests.name) === false) return
-      // The restore is complete, and a second one would replace the data again.
-      if (run.options.playbook === 'restore') run.ending.isRepeatable = false
+      if (!isRepeatable) run.ending.isRepeatable = false
       const judged = await awaitVerdicts(run, (app, catalog) => findFailedWait(run, app, catalog) !== undefined)
       const unreported: Verdict[] = []
       for (const { verdict, observation } of judged) {

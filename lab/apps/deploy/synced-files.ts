@@ -11,7 +11,6 @@ import { systemImages } from '../../../kube/systems/images.ts'
 import { systemsOf } from '../../../kube/systems/system.ts'
 import { platformOf, referenceOf } from '../../../roles/images/role.ts'
 import { manifests } from '../../../roles/manifests/role.ts'
-import { appliesManifests } from '../../inventory/lab-apps.ts'
 import { readSecretRules } from '../../steps/sources/secret-rules.ts'
 import type { App } from '../read/app.ts'
 import { withoutIdleGrace } from './ignored-sigterm.ts'
@@ -25,17 +24,14 @@ export interface SyncRound {
   onRolledOut(plan: SyncPlan): void
 }
 
-/** Surrounds the step that applies the manifests. `round` is set under `--watch`, which has one app. */
-export function withSyncedFiles(steps: readonly Step[], apps: readonly App[], round?: SyncRound): readonly Step[] {
+/** Returns the step that applies the manifests, with those around it. `round` is set under `--watch`, which has one app. */
+export function withSyncedFiles(step: Step, apps: readonly App[], round?: SyncRound): readonly Step[] {
   // The field `sync` may have been undone together with the edit.
   const built = apps.filter(({ builds }) => Object.keys(builds).length > 0)
   const before = built.length > 0 && !round?.hasOnlyImageFiles ? [restoreFiles(built)] : []
   const [app] = apps
-  return steps.flatMap(step => {
-    if (!appliesManifests([step])) return step
-    if (!app || !round) return [...before, step]
-    return [...before, withoutIdleGrace(step, app.system.name), planSync(app, round.onRolledOut)]
-  })
+  if (!app || !round) return [...before, step]
+  return [...before, withoutIdleGrace(step, app.system.name), planSync(app, round.onRolledOut)]
 }
 
 function imagesOf(run: Run, { system }: App): ReadonlyMap<string, ImageContext> {

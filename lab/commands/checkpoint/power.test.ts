@@ -1,12 +1,12 @@
 import { expect, test, vi } from 'vitest'
 import { labOf, runningOnLocalhost, strictProvider } from '../../../engine/play/testing/lab.ts'
 import { createRun } from '../../../engine/play/testing/runs.ts'
-import { resumeDrill } from '../drill/restart.ts'
+import { resumeDrill } from './drill-faults.ts'
 import { start } from './power.ts'
 import { awaitWorkingParts } from './working-parts.ts'
 
 const { resume } = vi.hoisted(() => ({ resume: vi.fn() }))
-vi.mock('../drill/restart.ts', () => ({ resumeDrill: vi.fn() }))
+vi.mock('./drill-faults.ts', () => ({ resumeDrill: vi.fn() }))
 vi.mock('./working-parts.ts', () => ({ awaitWorkingParts: vi.fn() }))
 vi.mock('../../daemons/background-forward.ts', () => ({ resumeForward: () => ({ perform: resume }) }))
 vi.mock('../../../engine/play/plays/play-roles.ts', () => ({ playList: async () => undefined }))

@@ -28,7 +28,7 @@ import { providerFor } from '../../inventory/providers.ts'
 import type { SavedHost } from '../../state/checkpoint-store/store.ts'
 import { updateKubeconfig } from '../../steps/access/kubeconfig.ts'
 import { noSupply } from '../../steps/sources/supply.ts'
-import { resumeDrill } from '../drill/restart.ts'
+import { resumeDrill } from './drill-faults.ts'
 import { awaitPodsOn, awaitWorkingParts } from './working-parts.ts'
 
 type Plans = ProviderPlan['hosts']

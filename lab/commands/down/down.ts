@@ -5,15 +5,27 @@ import { decide } from '../../../engine/play/consent/consent.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { hasLabToRemove } from '../../../engine/play/steps/confirm.ts'
-import { diskLoss, hostsToRemove } from '../../../engine/play/steps/hosts.ts'
+import { diskLoss, hostsToRemove, noHosts } from '../../../engine/play/steps/hosts.ts'
 import { counted, formatNameRanges, labelLab } from '../../../engine/report/text.ts'
 import { stateFolder } from '../../../engine/state/folders.ts'
 import { listCheckpoints } from '../../../engine/state/layout.ts'
 import { describeLab, findProviders, listLabs } from '../../identity/record.ts'
 import { isSameInventory, portableName } from '../../inventory/selected-inventory.ts'
 import { listLossesOfDown } from '../../state/losses.ts'
+import { noClients } from '../../steps/access/credentials.ts'
+import { forgetLab } from '../../steps/hosts/state-folder.ts'
+import { uninstall } from '../../steps/hosts/uninstall.ts'
+import { noSupply } from '../../steps/sources/supply.ts'
 import { removeExportMarkers } from '../../steps/storage/export-move.ts'
 import { findDiskLosses, findEtcdLosses } from '../../steps/storage/host-data.ts'
+
+/** With `hostsStay`, only what `up` has installed on them is removed. */
+export const downSteps = ({ hostsStay }: { readonly hostsStay: boolean }): readonly Step[] => [
+  ...(hostsStay ? [uninstall()] : [confirmDown(), noSupply(), noHosts()]),
+  noClients(),
+  forgetLab({ hostsStay }),
+  explainUnknowns(),
+]
 
 /** Lists what `down` destroys, and asks for the lab's name. */
 export const confirmDown = (): Step =>

@@ -8,11 +8,11 @@ import { hosts, noHosts } from '../../../engine/play/steps/hosts.ts'
 import { typeAnswers } from '../../../engine/play/testing/terminal.ts'
 import { stateFolder } from '../../../engine/state/folders.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
-import { recoverOrphans } from '../../program/run-playbook.ts'
 import { askToRetire } from '../../steps/hosts/retire.ts'
 import { fillsExportFact, writeExportMarkers } from '../../steps/storage/export-move.ts'
 import { readTree, stepOf, TestMachine } from '../../testing/machine.ts'
 import { confirmDown } from './down.ts'
+import { recoverOrphans } from './orphans.ts'
 
 suiteNeeds('linux')
 

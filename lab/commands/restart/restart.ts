@@ -1,4 +1,5 @@
 import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
+import { play } from '../../../engine/play/plays/play.ts'
 import { playList } from '../../../engine/play/plays/play-roles.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
@@ -12,10 +13,27 @@ import { podsOfWorkload } from '../../../kube/manifest/diagnosis.ts'
 import { isLabelledByUs, ownerLabel, ownerOf } from '../../../kube/manifest/ownership.ts'
 import { podsDeleted } from '../../../kube/manifest/pods-deleted.ts'
 import { endServers } from '../../../kube/manifest/servers-ended.ts'
-import { labObjects } from '../../../roles/manifests/role.ts'
+import { labObjects, manifests } from '../../../roles/manifests/role.ts'
+import { askToAdopt } from '../../apps/deploy/adoption.ts'
 import { chosenSystems } from '../../inventory/lab-systems.ts'
+import { credentials } from '../../steps/access/credentials.ts'
+import { needCluster } from '../../steps/access/login.ts'
+import { prepareAppVolumes } from '../../steps/storage/app-volumes.ts'
+import { locateHostPaths } from '../../steps/storage/host-paths.ts'
+import type { LabContext } from '../command.ts'
 
 const title = 'Delete the pods'
+
+export const restartSteps = (name: string, { deployment }: LabContext): readonly Step[] => [
+  deployment.prepare(),
+  needCluster(),
+  askToAdopt(),
+  prepareAppVolumes(),
+  locateHostPaths(),
+  deletePods(name),
+  credentials(),
+  deployment.applying(play('Apply manifests in order', { on: cluster, roles: [manifests] })),
+]
 
 /** Deletes all pods of a system. Controllers recreate theirs; a bare pod needs its manifest applied again. */
 export const deletePods = (name: string): Step =>

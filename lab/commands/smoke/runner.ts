@@ -1,9 +1,10 @@
 // Runs playbooks as child processes, and outlives their interrupts.
+
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { fileURLToPath } from 'node:url'
 import { exitCode } from '../../../engine/errors.ts'
+import { cliFile } from '../../../engine/inventory/called-as.mjs'
 import type { Event } from '../../../engine/report/events.ts'
 import type { PlaybookRun, Runner, Stage } from './stages.ts'
 
@@ -23,12 +24,15 @@ export class PlaybookRunner implements Runner {
   /** Shows the playbook's usual output on stderr. */
   async run(stage: Stage): Promise<PlaybookRun> {
     process.stderr.write(`\n==> ${stage.name}\n`)
-    const file = fileURLToPath(new URL(`../../../playbooks/${stage.playbook}.mjs`, import.meta.url))
     // Detached, so that Ctrl-C reaches only this process, which decides whether to pass it on.
-    const child = spawn(process.execPath, [file, '--inventory', this.#inventory, '--json', ...stage.flags], {
-      stdio: ['inherit', 'pipe', 'inherit'],
-      detached: true,
-    })
+    const child = spawn(
+      process.execPath,
+      [cliFile, stage.playbook, '--inventory', this.#inventory, '--json', ...stage.flags],
+      {
+        stdio: ['inherit', 'pipe', 'inherit'],
+        detached: true,
+      },
+    )
     this.#current = { stage, child }
     const events: Event[] = []
     createInterface({ input: child.stdout }).on('line', line => {

@@ -18,7 +18,7 @@ async function causesIn(lab: FakeLab) {
     )
   const causes = lab.events.flatMap(event => (event.type === 'notice' && event.data?.cause) || [])
   const lines = (causes as { part: string; next: string }[]).map(({ part, next }) => `${part} > ${next}`)
-  return [exit, ...lines.map(line => line.replace(/npx zx playbooks\/(\w+)\.mjs/, '$1'))]
+  return [exit, ...lines.map(line => line.replace(/npx (?:zx playbooks\/|andamio )(\w+)(?:\.mjs)?/, '$1'))]
 }
 
 const manifests = '/etc/kubernetes/manifests'

@@ -105,7 +105,7 @@ it('shows the reason and restarts of a pod that does not run, as text and as dat
     'PODS  1 of 2 are ready  5 restarts so far',
     '  kube-system/kube-controller-manager-cp  CrashLoopBackOff, 4 restarts  cp',
     'CAUSE  Pod kube-system/kube-controller-manager-cp: manager: CrashLoopBackOff (4 restarts)\n' +
-      'NEXT   npx zx playbooks/kubectl.mjs -n kube-system logs kube-controller-manager-cp -c manager',
+      'NEXT   npx andamio kubectl -n kube-system logs kube-controller-manager-cp -c manager',
   ])
   expect(data.at(-3)).toEqual({ cluster: 'present', pods: 2, ready: 1, restarts: 5 })
   expect(data.at(-2)).toEqual({

@@ -43,8 +43,8 @@ test.each([
   ['cluster', 69],
 ] as const)('a failure of %s names the newest usable checkpoint, and the backup', async (target, exit) => {
   expect(await advise(target, exit, target)).toEqual([
-    'npx zx playbooks/checkpoint.mjs revert late',
-    "npx zx playbooks/restore.mjs 'my lab.tar.age'",
+    'npx andamio checkpoint revert late',
+    "npx andamio restore 'my lab.tar.age'",
   ])
 })
 

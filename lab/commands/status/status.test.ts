@@ -12,6 +12,7 @@ import { listen } from '../../../engine/connection/testing/http.ts'
 import { makeKey } from '../../../engine/connection/testing/keys.ts'
 import { findFreePort } from '../../../engine/connection/testing/port.ts'
 import { type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts'
+import { cliFile } from '../../../engine/inventory/called-as.mjs'
 import { recordUnfinishedRun } from '../../../engine/play/ending/unfinished-run.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useSharedFolder, writeFolder } from '../../../engine/testing/scratch.ts'
@@ -20,8 +21,6 @@ import { runInProcess } from '../../testing/in-process.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
-const zx = fileURLToPath(new URL('../../../node_modules/zx/build/cli.js', import.meta.url))
-const program = fileURLToPath(new URL('../../../playbooks/status.mjs', import.meta.url))
 const home = useSharedFolder()
 let sshd: Sshd
 let others: readonly Sshd[]
@@ -58,7 +57,7 @@ function inventoryOf(ports: Readonly<Record<string, number>>): string {
 it('waits for all hosts before it ends', async () => {
   const [worker1 = 0, worker2 = 0] = others.map(({ port }) => port)
   const inventory = inventoryOf({ cp: sshd.port, worker1, worker2 })
-  const child = spawn(process.execPath, [zx, program, '--json', '--inventory', inventory], {
+  const child = spawn(process.execPath, [cliFile, 'status', '--json', '--inventory', inventory], {
     env: { PATH: process.env.PATH, ...env },
   })
   const [stdout, stderr, [exit]] = await Promise.all([text(child.stdout), text(child.stderr), once(child, 'exit')])

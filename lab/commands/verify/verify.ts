@@ -9,9 +9,9 @@ import { describeRootOnly, readAsLoginUser } from '../../../kube/checks/login-us
 import { nodesAndPods } from '../../../kube/checks/nodes.ts'
 import { outputOf } from '../../../kube/checks/scene.ts'
 import { nfsServer } from '../../../roles/nfs-server/role.ts'
+import { course } from '../../course.ts'
 import { chosenSystems, withCheckContext, withDefaultIds } from '../../inventory/lab-systems.ts'
 import { confirmDisruptions, findPodData } from '../../steps/storage/pod-data.ts'
-import { commandChecks } from './command-checks.ts'
 import { productionReport } from './production/report.ts'
 
 /** A8: the storage host exports its folder to the cluster's nodes only. */
@@ -108,12 +108,15 @@ export function withChecks<T>(
   return withCheckContext(run, false, async labFor => {
     const harmless = name === undefined ? [...commonChecks] : []
     const disruptive: Check[] = []
+    const sources = await Promise.all(course.commandChecks.map(load => load()))
     for (const { system, use } of chosenSystems(run, name)) {
       const lab = { ...labFor(system), ids }
-      const more = commandChecks(system, run)
-      const systemHarmless = [...((await system.checks?.(lab)) ?? []), ...more.harmless]
+      const more = sources.map(({ commandChecks }) => commandChecks(system, run))
+      const systemHarmless = [...((await system.checks?.(lab)) ?? []), ...more.flatMap(({ harmless }) => harmless)]
       const mayDisturb = disturb && use.disturbs !== undefined
-      const systemDisruptive = mayDisturb ? [...((await system.disruptiveChecks?.(lab)) ?? []), ...more.disruptive] : []
+      const systemDisruptive = mayDisturb
+        ? [...((await system.disruptiveChecks?.(lab)) ?? []), ...more.flatMap(({ disruptive }) => disruptive)]
+        : []
       const all = withDefaultIds(system, [...systemHarmless, ...systemDisruptive])
       harmless.push(...all.slice(0, systemHarmless.length))
       disruptive.push(...all.slice(systemHarmless.length))

@@ -6,12 +6,12 @@ import { createServer, type Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { knownHostLine } from '../../../engine/connection/known-hosts.ts'
 import { listen } from '../../../engine/connection/testing/http.ts'
 import { type KeyPair, makeKey } from '../../../engine/connection/testing/keys.ts'
 import { type Sshd, startSshd } from '../../../engine/connection/testing/sshd.ts'
+import { cliFile } from '../../../engine/inventory/called-as.mjs'
 import { partialRun } from '../../../engine/play/testing/partial-run.ts'
 import type { Event, Unstamped } from '../../../engine/report/events.ts'
 import { present } from '../../../engine/resource/resource.ts'
@@ -22,8 +22,6 @@ import { kubeconfig, login } from './login.ts'
 
 suiteNeeds('root', '/usr/sbin/sshd', 'sudo', 'ssh-keygen')
 
-const zx = fileURLToPath(new URL('../../../node_modules/zx/build/cli.js', import.meta.url))
-const program = fileURLToPath(new URL('../../../playbooks/ssh.mjs', import.meta.url))
 /** Paths in which a shell or ssh would misread characters without quotes. */
 const home = mkdtempSync(join(tmpdir(), "andamio it's 100%h "))
 const plain = useSharedFolder()
@@ -55,7 +53,7 @@ function argumentsFor(host: string, command: readonly string[] = []): readonly s
 }
 
 const start = (args: readonly string[]) =>
-  spawn(process.execPath, [zx, program, ...args], { env: { PATH: process.env.PATH, ...env } })
+  spawn(process.execPath, [cliFile, 'ssh', ...args], { env: { PATH: process.env.PATH, ...env } })
 
 function writeKnownHosts(ports: readonly number[]): void {
   const lines = ports.map(port => knownHostLine(`[127.0.0.1]:${port}`, hostKey.publicKey))

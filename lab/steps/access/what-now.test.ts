@@ -30,8 +30,8 @@ it("suggests commands with the lab's inventory and the address of a node", async
     'cp',
     expect.stringMatching(/^Kubernetes 1\.[\d.]+ with containerd [\d.]+ and Flannel [\d.]+$/),
     expect.stringContaining('file-manager'),
-    "`npx zx playbooks/status.mjs --inventory 'my lab.yaml'` for the state of hosts and pods",
-    expect.stringMatching(/^`eval "\$\(npx zx \w+\/env.mjs --inventory 'my lab.yaml'\)"` for kubectl/),
+    "`npx andamio status --inventory 'my lab.yaml'` for the state of hosts and pods",
+    expect.stringMatching(/^`eval "\$\(npx andamio env --inventory 'my lab.yaml'\)"` for kubectl/),
     '`npx clienteFileManager 192.0.2.10`, or any other node, for the file manager',
   ])
 })

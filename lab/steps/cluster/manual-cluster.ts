@@ -1,21 +1,18 @@
 // A lab with `manualCluster: true`: `up` prepares the hosts, and the cluster on them is the user's work.
+
 import { AndamioError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { adviseUp } from '../../../engine/play/context.ts'
-import { play } from '../../../engine/play/plays/play.ts'
+import type { play } from '../../../engine/play/plays/play.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { askToSpend, offerSetup } from '../../../engine/play/steps/confirm.ts'
 import { hosts, removeRetired, retiredHosts } from '../../../engine/play/steps/hosts.ts'
 import { controlPlaneGroup, pickControlPlane } from '../../../kube/api/cluster.ts'
-import { base } from '../../../roles/base/role.ts'
-import { containerd } from '../../../roles/containerd/role.ts'
-import { kubernetes } from '../../../roles/kubernetes/role.ts'
-import { nodeImages } from '../../../roles/node-images/role.ts'
 import { nodeTools } from '../../../roles/node-tools/role.ts'
-import { serviceNetwork } from '../../../roles/service-network/role.ts'
 import { resumeForward } from '../../daemons/background-forward.ts'
 import type { OwnRoles } from '../../inventory/own-roles.ts'
+import type * as roles from '../../inventory/roles.ts'
 import { updateTerminals } from '../access/terminals.ts'
 import { storeProtection } from '../hosts/protect.ts'
 import { confirmRetirement } from '../hosts/retire.ts'
@@ -26,8 +23,13 @@ import { supply } from '../sources/supply.ts'
 import { needUpstream } from '../sources/upstream.ts'
 import { adviseServiceSubnet } from './service-subnet.ts'
 
+interface Words {
+  readonly play: typeof play
+  readonly roles: typeof roles
+}
+
 /** None of these steps needs the API, which may be down on purpose. */
-export const prepareForKubeadm = (ownRoles: OwnRoles): readonly Step[] => [
+export const prepareForKubeadm = (ownRoles: OwnRoles, { play, roles }: Words): readonly Step[] => [
   storeProtection(),
   needNoRestore(),
   askToRemoveHosts(),
@@ -36,13 +38,13 @@ export const prepareForKubeadm = (ownRoles: OwnRoles): readonly Step[] => [
   needUpstream(),
   mirror(),
   hosts(),
-  play('Prepare every host', { on: 'all', roles: [base] }),
+  play('Prepare every host', { on: 'all', roles: [roles.base] }),
   adviseServiceSubnet(),
   supply(),
   ...ownRoles.plays('Apply your roles before the cluster', 'before-cluster'),
   play('Prepare the cluster nodes', {
     on: 'cluster',
-    roles: [containerd, kubernetes, serviceNetwork, nodeImages, nodeTools],
+    roles: [roles.containerd, roles.kubernetes, roles.serviceNetwork, roles.nodeImages, nodeTools],
   }),
   ...ownRoles.plays('Apply your roles', 'after-cluster'),
   installTools(),

@@ -4,7 +4,7 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import * as fc from 'fast-check'
-import { type Login, loginFrom } from '../../../scripts/ansible/login.ts'
+import { type Login, loginFrom } from '../../../lab/commands/import-ansible/login.ts'
 
 const run = promisify(execFile)
 type Vars = Readonly<Record<string, string>>

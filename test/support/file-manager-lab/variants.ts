@@ -1,6 +1,6 @@
 import assert from 'node:assert'
 import { expect } from 'vitest'
-import { variants } from '../../../systems/file-manager/variants.ts'
+import { variants } from '../../../course/systems/file-manager/variants.ts'
 import { figure, say } from '../log.ts'
 import { until } from '../until.ts'
 import type { Stage } from './stage.ts'

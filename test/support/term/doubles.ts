@@ -2,11 +2,13 @@
  * A lab without running hosts. Real are the API server, the state folder with the local provider's keys and disks, and
  * the steps that remove hosts, nodes and objects. Doubles stand for the hosts' power, kubeadm and the garbage collector.
  */
+
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import type { Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
+import { noHosts, stopHosts } from '../../../engine/play/steps/hosts.ts'
 import { labOf } from '../../../engine/play/testing/lab.ts'
 import type { Found, Provider, ProviderContext } from '../../../engine/provider/provider.ts'
 import { type AnyResource, absent, onOperator, present, unknown } from '../../../engine/resource/resource.ts'
@@ -19,6 +21,9 @@ import { labLabel } from '../../../kube/kubeadm/config.ts'
 import { systemsFact } from '../../../kube/systems/system.ts'
 import { confirmDown } from '../../../lab/commands/down/down.ts'
 import * as words from '../../../lab/program/vocabulary.ts'
+import { storeProtection } from '../../../lab/steps/hosts/protect.ts'
+import { retire } from '../../../lab/steps/hosts/retire.ts'
+import { forgetLab } from '../../../lab/steps/hosts/state-folder.ts'
 import { localProviderWithoutBoot, stepOf, TestMachine } from '../../../lab/testing/machine.ts'
 import { labEndpoint } from '../../../providers/shared/keys.ts'
 import { writesFact } from '../../../roles/manifests/role.ts'
@@ -135,17 +140,11 @@ export class Doubles implements World {
   /** Those of the playbook that need no shell on a host. */
   #stepsOf(playbook: Command['playbook']): readonly Step[] {
     const noShells = stepOf(run => this.#replaceShells(run))
-    if (playbook === 'stop') return [words.internal.stopHosts({ last: 'storage' })]
-    if (playbook === 'down') return [noShells, confirmDown(), words.internal.noHosts(), words.internal.forgetLab()]
+    if (playbook === 'stop') return [stopHosts({ last: 'storage' })]
+    if (playbook === 'down') return [noShells, confirmDown(), noHosts(), forgetLab()]
     return [
-      ...[
-        noShells,
-        words.internal.storeProtection(),
-        words.askToRetire(),
-        words.hosts(),
-        stepOf(run => this.#join(run)),
-      ],
-      words.internal.retire(),
+      ...[noShells, storeProtection(), words.askToRetire(), words.hosts(), stepOf(run => this.#join(run))],
+      retire(),
       words.play('Apply manifests in order', { on: words.cluster, roles: [words.roles.manifests] }),
     ]
   }

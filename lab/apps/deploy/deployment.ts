@@ -1,0 +1,53 @@
+// The steps that surround the plays which build and apply apps. A playbook lists its steps before the apps are read,
+// because the inventory is checked against those steps. So it lists these by name, and they are filled in afterwards.
+import { exitCode } from '../../../engine/errors.ts'
+import { RunStopped } from '../../../engine/play/ending/stop.ts'
+import type { Step } from '../../../engine/play/plays/step.ts'
+import type { Run } from '../../../engine/play/run/run.ts'
+
+export interface AppSteps {
+  /** Reports the plan's findings, and runs the apps' `prebuild`. */
+  readonly prepare: readonly Step[]
+  /** Returns the play that applies the manifests, with what comes before and after it. */
+  surround(apply: Step): readonly Step[]
+}
+
+export class Deployment {
+  steps: AppSteps = { prepare: [], surround: apply => [apply] }
+  readonly #prepared = new WeakMap<Run, Promise<void>>()
+
+  /** Best listed first: a failure then leaves the lab as it is. */
+  prepare(): Step {
+    const listPlays = () => this.steps.prepare.flatMap(({ plays = [] }) => plays)
+    return {
+      title: 'Check and prebuild the apps',
+      roles: [],
+      groups: [],
+      get plays() {
+        return listPlays()
+      },
+      perform: run => this.#prepareOnce(run),
+    }
+  }
+
+  /** For a step that builds the apps' images. It prepares them, if no earlier step has. */
+  building(step: Step): Step {
+    return { ...step, perform: run => this.#prepareOnce(run).then(() => step.perform(run)) }
+  }
+
+  /** For a step that applies the apps' manifests. */
+  applying(step: Step): Step {
+    return this.building({ ...step, perform: run => performAll(this.steps.surround(step), run) })
+  }
+
+  #prepareOnce(run: Run): Promise<void> {
+    return this.#prepared.getOrInsertComputed(run, () => performAll(this.steps.prepare, run))
+  }
+}
+
+async function performAll(steps: readonly Step[], run: Run): Promise<void> {
+  for (const step of steps) {
+    if (run.signal.aborted) throw new RunStopped(exitCode.interrupted)
+    await step.perform(run)
+  }
+}

@@ -1,0 +1,15 @@
+/** @type {import('../command.ts').Command} */
+export default {
+  details: 'Exits 0 only if the lab works.',
+  uses: ['inventory', 'json', 'verbose'],
+  examples: ['                      the lab of the default inventory', '--inventory my.yaml   of another inventory'],
+  exits: [0, 64, 65, 69, 70, 130],
+  async run({ onLab }) {
+    const { remindOfDefects } = await import('../../steps/sources/defects.ts')
+    const { status } = await import('./status.ts')
+    return onLab({ readOnly: true, patienceSeconds: 3 }, lab => [
+      remindOfDefects(),
+      status(() => lab.stepsFor('health')),
+    ])
+  },
+}

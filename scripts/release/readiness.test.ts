@@ -1,0 +1,67 @@
+import { execFileSync } from 'node:child_process'
+import { beforeEach, expect, test } from 'vitest'
+import { type Files, writeFiles } from '../../engine/testing/files.ts'
+import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
+import { checkReadiness, fixturesFolder, releasesPage } from './readiness.ts'
+
+suiteNeeds('git')
+const cwd = useEmptyFolder()
+
+function commit(files: Files): string {
+  writeFiles(cwd, files)
+  const script =
+    'git init -qb main; git add .; git -c user.name=test -c user.email= commit -qm test; git rev-parse HEAD'
+  return execFileSync('sh', ['-ec', script], { cwd, env: { PATH: process.env.PATH }, stdio: 'pipe' })
+    .toString()
+    .slice(0, 8)
+}
+const versioned = (version: string) => ({
+  'package.json': JSON.stringify({ version }),
+  'CHANGELOG.md': `## ${version}`,
+  [releasesPage]: `| release |\n| ${version} |`,
+})
+const result = (differing = {}) => ({
+  'docs/test-results.jsonl': JSON.stringify({ call: 'lab root', commit: tested, isSuccess: true, ...differing }),
+})
+
+let [released, tested] = ['', '']
+beforeEach(() => {
+  released = commit({ ...versioned('1.0.0'), 'scripts/release/tests.txt': 'lab root\n' })
+  tested = commit({ ...versioned('1.1.0'), [`${fixturesFolder}/${released}/surface.json`]: '{}' })
+  commit(result())
+})
+
+test('accepts a tested commit, and names the results from before a fix', () => {
+  expect(checkReadiness(cwd)).toMatchObject({ version: '1.1.0', blockers: [], earlier: [] })
+  const fix = commit({ 'engine/fix.ts': '' })
+  expect(checkReadiness(cwd)).toMatchObject({ commit: fix, blockers: [], earlier: [{ call: 'lab root' }] })
+})
+
+test('refuses a test outside the release set whose last whole run failed', () => {
+  const runs = [
+    {},
+    { call: 'stacks', isSuccess: false },
+    { call: 'stacks -t a' },
+    { call: 'site -t b', isSuccess: false },
+    { call: 'demonstration dist/1.1.0', isSuccess: false },
+  ]
+  commit({ 'docs/test-results.jsonl': runs.flatMap(run => Object.values(result(run))).join('\n') })
+  expect(checkReadiness(cwd).blockers).toEqual(['stacks has failed. Run: npm run e2e -- stacks'])
+})
+
+test.each<[string, () => unknown]>([
+  ['?? new.ts', () => writeFiles(cwd, { 'new.ts': '' })],
+  ['a section "## 1.1.0"', () => commit({ 'CHANGELOG.md': '## Unreleased\n## 1.0.0' })],
+  ['Not released yet', () => commit({ 'CHANGELOG.md': '## 1.1.0\nNot released yet. To do' })],
+  ['Add a row for 1.1.0', () => commit({ [releasesPage]: '| release |\n| 1.0.0 |' })],
+  ['1.0.0 is released already', () => commit(versioned('1.0.0'))],
+  ['has failed', () => commit(result({ isSuccess: false }))],
+  ['has no result', () => commit(result({ call: 'lab root -t one' }))],
+  ['quick has no result', () => commit({ 'scripts/release/tests.txt': 'lab root,quick' })],
+  ['no commit of this release', () => commit(result({ commit: released }))],
+  ['with edits', () => commit(result({ commit: `${tested} with edits` }))],
+])('refuses: %s', (reason, spoil) => {
+  spoil()
+  expect(checkReadiness(cwd).blockers).toEqual([expect.stringContaining(reason)])
+})
