@@ -24,6 +24,7 @@ import {
   startHost,
 } from './host-process.ts'
 import { adviceWithoutQemu, recordedHypervisor, recordHypervisor } from './hypervisor.ts'
+import { planSupervision } from './logout.ts'
 import { hostLinks, labNames } from './names.ts'
 import { findNetworkContext, type NetworkContext } from './namespaces.ts'
 import { readKvmError } from './qemu.ts'
@@ -39,6 +40,8 @@ interface HostSpec extends Machine {
   /** Whether the disk image makes the journal persistent by itself. */
   readonly setsUpJournal?: (() => Promise<boolean>) | undefined
   readonly release: DebianRelease
+  /** At a logout, it waits for the other hosts. */
+  readonly stopsLast?: boolean
   /** Commands that restart and recreate the host, for messages. */
   readonly restart: string
   readonly recreate: string
@@ -107,7 +110,7 @@ async function boot(spec: HostSpec, lab: LabLayout): Promise<void> {
   const needsJournal = !(await exists(layout.console)) && !(await spec.setsUpJournal?.())
   const program = hypervisor.programFor({ ...spec, bootArguments: needsJournal ? journalSetupArguments : [] })
   recordHypervisor(layout, hypervisor.name)
-  startHost(program, spec, layout, netContext)
+  startHost(program, spec, layout, netContext, await planSupervision(spec, spec.stateFolder, spec.stopsLast))
   await waitForBoot(spec, address, lab)
 }
 

@@ -208,6 +208,7 @@ export function localProvider(context: ProviderContext, bootFiles: BootFiles, op
               memory,
               cpus,
               isHighPriority,
+              stopsLast: lab.groups.get('storage')?.includes(name) === true,
               release,
               stateFolder,
               emit,

@@ -83,7 +83,7 @@ export class DatabaseUser {
   // Ids of an earlier run on a kept lab are lower.
   #nextId = Date.now()
 
-  constructor(address: string, { nodePort }: Place) {
+  constructor(address: string, { nodePort }: Pick<Place, 'nodePort'>) {
     const limits = 'connect_timeout=10 tcp_user_timeout=30000 keepalives_idle=5 keepalives_interval=5'
     this.#connection = `host=${address} port=${nodePort} user=student dbname=postgres ${limits}`
     this.#writing = this.#write()
