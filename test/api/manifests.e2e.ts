@@ -9,6 +9,7 @@ import { apps } from '../support/manifests/apps.ts'
 import { Cluster } from '../support/manifests/cluster.ts'
 import { failing } from '../support/manifests/failing.ts'
 import { pruning } from '../support/manifests/pruning.ts'
+import { storedFiles } from '../support/manifests/stored-files.ts'
 import { upgrading } from '../support/manifests/upgrading.ts'
 
 const cluster = await Cluster.start()
@@ -20,6 +21,7 @@ for (const [title, run] of Object.entries({
   ...apps,
   ...failing,
   ...pruning,
+  ...storedFiles,
   ...upgrading,
 }))
   test(title, () => run(cluster))

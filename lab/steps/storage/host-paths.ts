@@ -169,9 +169,10 @@ const writtenFoldersOf = (group: readonly Member[]): readonly string[] => [
 /** Prints `shared` for a path on NFS, and `files` for one with data. The kubelet creates empty files and folders. */
 const findFilesScript = (paths: readonly string[]): string => sh`
 for path in ${paths}; do
-  [ -e "$path" ] || continue
-  if [ "$(stat -f -c %T -- "$path")" = nfs ]; then echo shared
-  elif [ -n "$(find -H "$path" -type f \( ! -path "$path" -o ! -empty \) -print -quit)" ]; then echo files
+  existing=$path
+  until [ -e "$existing" ]; do existing=$(dirname -- "$existing"); done
+  if [ "$(stat -f -c %T -- "$existing")" = nfs ]; then echo shared
+  elif [ -e "$path" ] && [ -n "$(find -H "$path" -type f \( ! -path "$path" -o ! -empty \) -print -quit)" ]; then echo files
   fi
 done`
 

@@ -1,0 +1,94 @@
+/** Workloads with files on a node: their node selector, and the rollouts of a database. */
+import { expect } from 'vitest'
+import { type AnyObject, keyOf, type Pod, refOf } from '../../../kube/api/objects.ts'
+import { adoptedFact } from '../../../kube/manifest/adoption.ts'
+import { fileNodesFact } from '../../../kube/manifest/file-nodes.ts'
+import { hostnameLabel } from '../../../kube/manifest/selectors.ts'
+import {
+  claim,
+  claimSpec,
+  deployment,
+  job,
+  objectOf,
+  textOf,
+  withMetadata,
+  workload,
+} from '../../../kube/manifest/testing/objects.ts'
+import type { Cluster, Lab } from './cluster.ts'
+import { type Cases, liveField, shop } from './trial.ts'
+
+const writing = (image: string, spec: object = {}) => ({
+  spec,
+  pod: { volumes: [{ name: 'v', hostPath: { path: '/data' } }] },
+  container: { image, volumeMounts: [{ name: 'v', mountPath: '/data' }] },
+})
+
+const inDefault = (object: AnyObject): AnyObject => withMetadata(object, { namespace: 'default' })
+
+const withFilesOn = (node: string, object: AnyObject): Lab => ({
+  ...shop(object),
+  known: { [fileNodesFact]: { [keyOf(refOf(inDefault(object)))]: node } },
+})
+
+async function listNodesOfPods({ api }: Cluster): Promise<readonly (string | undefined)[]> {
+  const pods = await api.list<Pod>({ apiVersion: 'v1', kind: 'Pod' }, { namespace: 'default' })
+  return [...new Set(pods.filter(({ metadata }) => !metadata.deletionTimestamp).map(({ spec }) => spec.nodeName))]
+}
+
+export const storedFiles: Cases = {
+  async 'pods with files move to their node, and leave one that is gone'(cluster) {
+    const set = workload('StatefulSet', 'notes', writing('notes:1', { replicas: 2 }))
+    await cluster.up(shop(set))
+    await cluster.converge(withFilesOn('worker2', set))
+    expect([await listNodesOfPods(cluster), await cluster.up(shop(set))]).toEqual([['worker2'], []])
+    await expect(cluster.up(withFilesOn('gone', set))).rejects.toMatchObject({
+      failure: { cause: expect.stringContaining('waits for gone, which has the files') },
+    })
+    await cluster.up(withFilesOn('worker1', set))
+    expect(await listNodesOfPods(cluster)).toEqual(['worker1'])
+  },
+
+  async 'a Job with files gets its node only when it runs again'(cluster) {
+    await cluster.up(shop(job('seed', writing('seed:1'))))
+    expect(await cluster.up(withFilesOn('worker2', job('seed', writing('seed:1'))))).toEqual([])
+    const changed = job('seed', writing('seed:2'))
+    await cluster.converge(withFilesOn('worker2', changed))
+    expect(await liveField(cluster, changed, 'spec.template.spec.nodeSelector')).toEqual({ [hostnameLabel]: 'worker2' })
+  },
+
+  async 'a database with files that kubectl has applied is recreated from then on'(cluster) {
+    const database = deployment('db', writing('postgres:17', { strategy: { rollingUpdate: { maxSurge: 1 } } }))
+    cluster.kubectl('apply -f -', textOf([database]))
+    await cluster.converge({ ...shop(database), known: { [adoptedFact]: ['Deployment default/db'] } })
+    expect(await liveField(cluster, database, 'spec.strategy')).toEqual({ type: 'Recreate' })
+    cluster.kubectl('apply -f -', textOf([database]))
+    await cluster.converge(shop(database))
+    expect(await liveField(cluster, database, 'spec.strategy')).toEqual({ type: 'Recreate' })
+  },
+
+  async 'a renamed database starts when the one on its files has ended'(cluster) {
+    const [before, after] = ['db', 'postgres'].map(name => deployment(name, writing('postgres:17'))) as [
+      AnyObject,
+      AnyObject,
+    ]
+    await cluster.up(shop(before))
+    const predicted = await cluster.check(shop(after))
+    expect(predicted.join()).toContain('Deployment default/db')
+    await cluster.up(shop(after))
+    expect(await cluster.api.find(refOf(inDefault(before)))).toBeUndefined()
+  },
+
+  async 'a new claim beside one with files keeps the node that it was given'(cluster) {
+    const terms = [{ matchExpressions: [{ key: hostnameLabel, operator: 'In', values: ['worker2'] }] }]
+    const local = { local: { path: '/srv/a' }, nodeAffinity: { required: { nodeSelectorTerms: terms } } }
+    const spec = { ...local, accessModes: claimSpec.accessModes, capacity: { storage: '1Gi' } }
+    const claims = [claim('filled', { volumeName: 'a', storageClassName: '' }), claim('shared')]
+    const mounting = (...names: string[]) => ({
+      pod: { volumes: names.map(name => ({ name, persistentVolumeClaim: { claimName: name } })) },
+    })
+    const workloads = [deployment('nginx', mounting('shared')), deployment('php', mounting('filled', 'shared'))]
+    const lab = shop(objectOf('v1', 'PersistentVolume', 'a', { spec }), ...claims, ...workloads)
+    await cluster.converge({ ...lab, systems: lab.systems?.map(app => ({ ...app, requires: ['volumes'] })) ?? [] })
+    expect(await listNodesOfPods(cluster)).toEqual(['worker2'])
+  },
+}
