@@ -4,7 +4,7 @@ import { mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest'
-import { identify } from '../../engine/process/identity.ts'
+import { findParent, identify } from '../../engine/process/identity.ts'
 import { labLayout } from '../../engine/state/layout.ts'
 import { writeProgram } from '../../engine/testing/files.ts'
 import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
@@ -91,13 +91,16 @@ it('contains no absolute path, which could contain a comma or a space', () => {
 })
 
 /** A host whose kernel is `sleep`, and an `ip` that does not change the namespace. */
-async function started(urgent: boolean, kernel = 'exec sleep 60'): Promise<number> {
+async function started(urgent: boolean, kernel = 'exec sleep 60', shutDown = ['false']): Promise<number> {
   for (const file of [layout.disk, layout.seed]) await writeFile(file, '', { mode: 0o600 })
   writeProgram(folder, 'ip', 'shift 3\nexec "$@"')
   writeProgram(folder, 'linux', kernel)
   vi.stubEnv('PATH', `${folder}:${process.env.PATH}`)
   const machine = { lab: 'lab', host: 'cp', memory: '2G', cpus: 2, isHighPriority: urgent }
-  startHost(userModeLinux(join(folder, 'linux')).programFor(machine), machine, layout)
+  startHost(userModeLinux(join(folder, 'linux')).programFor(machine), machine, layout, undefined, {
+    scope: [],
+    shutDown,
+  })
   vi.unstubAllEnvs()
   await expect.poll(() => isHostRunning(layout)).toBe(true)
   return (await recordedProcess(layout))?.pid ?? 0
@@ -125,6 +128,17 @@ it.runIf(needs('root'))('keeps the exit status of a host that died, also after i
   await killHost('no-such-lab', 'cp', layout)
   expect(await readFile(layout.console, 'utf8'), 'the last line of its supervisor').toContain('exit status 137')
   expect(await readFile(layout.previousConsole, 'utf8')).toContain('exit status 137')
+})
+
+it.runIf(needs('root')).each([
+  ['is asked to shut down', 'echo off >disk.img', 0],
+  ['loses its power if it cannot be asked', 'false', 137],
+])("at its supervisor's signal, a host %s", async (_, request, status) => {
+  const pid = await started(false, 'echo up; until [ -s disk.img ]; do sleep 0.05; done', ['sh', '-c', request])
+  onTestFinished(() => killHost('no-such-lab', 'cp', layout))
+  await expect.poll(() => readFile(layout.console, 'utf8')).toBe('up\n')
+  for (const target of [-pid, (await findParent(pid)) ?? Number.NaN]) process.kill(target, 'SIGURG')
+  await expect.poll(() => describeExit(layout)).toContain(`with status ${status}`)
 })
 
 it.runIf(needs('root'))('a shell in place of the kernel reaches nothing but its own disk', async () => {

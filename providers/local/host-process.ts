@@ -22,10 +22,31 @@ const raisePriorityScript = `
 renice -n -5 -p $$ >/dev/null 2>&1 || :
 `
 
-/** Stays outside the host's session, which a crashing kernel kills as a whole, and logs how the host has ended. */
-const supervisorScript = `setsid sh -eu -c "$BOOT"
+const exitMarker = 'andamio: exit status'
+
+/**
+ * Stays outside the host's session, which a crashing kernel kills as a whole, and logs how the host has ended. At a
+ * signal it runs its arguments, and cuts the power if they fail.
+ */
+const supervisorScript = `trap 'asked=yes' URG TERM
+setsid sh -eu -c "$BOOT" &
+wait $!
 status=$?
-printf '\\nandamio: exit status %d at %s\\n' "$status" "$(date -u +%FT%TZ)"`
+if [ "$asked" ]; then
+  trap '' URG TERM
+  "$@" || kill -s KILL -- -$!
+  wait $!
+  status=$?
+fi
+printf '\\n${exitMarker} %d at %s\\n' "$status" "$(date -u +%FT%TZ)"`
+
+/** From logout.ts. */
+export interface Supervision {
+  /** Prefix of the supervisor's command. */
+  readonly scope: readonly string[]
+  /** Asks the host to shut down. */
+  readonly shutDown: readonly string[]
+}
 
 const exitCauses: Readonly<Record<string, string>> = {
   134: 'SIGABRT, after a kernel panic',
@@ -52,6 +73,7 @@ export function startHost(
   machine: Machine,
   layout: HostLayout,
   netContext: NetworkContext = rootNetworkContext,
+  { scope, shutDown }: Supervision = { scope: [], shutDown: ['false'] },
 ): void {
   const { namespace } = labNames(machine.lab)
   const script = sh`
@@ -69,12 +91,13 @@ exec ip netns exec ${namespace} unshare --mount --ipc sh -euc ${renderSandbox(co
 `
   if (existsSync(layout.console)) renameSync(layout.console, layout.previousConsole)
   const console = openSync(layout.console, 'a', 0o600)
-  const [program = '', ...args] = [...netContext.enter, 'sh', '-c', supervisorScript]
+  const [program = '', ...args] = [...scope, ...netContext.enter, 'sh', '-c', supervisorScript, 'sh', ...shutDown]
+  const { XDG_RUNTIME_DIR, DBUS_SESSION_BUS_ADDRESS } = process.env
   const child = spawn(program, args, {
     cwd: layout.folder,
     detached: true,
     stdio: ['ignore', console, console],
-    env: { PATH: withSbin(), BOOT: script },
+    env: { PATH: withSbin(), BOOT: script, XDG_RUNTIME_DIR, DBUS_SESSION_BUS_ADDRESS },
   })
   closeSync(console)
   child.unref()
@@ -125,7 +148,7 @@ async function findSupervisor(host: ProcessIdentity): Promise<ProcessIdentity | 
   const parent = await findParent(host.pid)
   if (!parent || !(await isAlive(host))) return undefined
   const command = await readFile(`/proc/${parent}/cmdline`, 'utf8').catch(() => '')
-  return command.includes(supervisorScript) ? identify(parent) : undefined
+  return command.includes(exitMarker) ? identify(parent) : undefined
 }
 
 /**
