@@ -108,6 +108,14 @@ it('logs in with the configured key, even if the agent has many others', async (
   await connection.close()
 })
 
+it('names the encoding of a key that PowerShell has saved', async () => {
+  writeFileSync(path('wide'), `\uFEFF${makeKeyPair('wide').private}`, { encoding: 'utf16le', mode: 0o600 })
+  const lines = ['IdentityAgent none', `IdentityFile ${path('wide')}`]
+  await expect(connectSsh('w1', endpoint(configure(strict, lines)))).rejects.toMatchObject({
+    failure: { code: 'login-refused', cause: expect.stringContaining('saved as UTF-16') },
+  })
+})
+
 it('does not retry if the host closes the connection before the right key, and says how to configure it', async () => {
   const before = strict.log.length
   const lines = [`IdentityAgent ${agent.socket}`, 'IdentityFile none']

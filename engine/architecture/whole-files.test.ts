@@ -1,0 +1,63 @@
+import { expect, test } from 'vitest'
+import { findBypasses } from './sources.ts'
+
+/** Logs are appended to, and may end anywhere. */
+const plainWrite = /(?<![.\w])(writeFile|copyFile|createWriteStream)(Sync)?\(|'write-file-atomic'/
+
+/** The mirror renames a finished build into place, and these scripts work in scratch folders or in Git. */
+const scratchFolders = /^(mirror|systems|scripts\/(picture|pins|schemas|test-role-program|transcript-program))\b/
+
+const filesByReason: Readonly<Record<string, readonly string[]>> = {
+  'is the rule': ['engine/state/atomic.ts'],
+  'runs before TypeScript can be loaded, and renames': ['engine/process/bundle-maker.mjs', 'engine/process/bundle.mjs'],
+  'fills a partial file, which is renamed or linked': [
+    'engine/play/locks/lab-lock.ts',
+    'engine/resources/fetch-file.ts',
+    'kube/backup/archive.ts',
+    'kube/images/image-cache.ts',
+  ],
+  'creates a marker, or a scratch file': [
+    'engine/report/file.ts',
+    'kube/images/pulled-bases.ts',
+    'kube/kubeconfig-merge.ts',
+  ],
+  'writes to /proc and /run': ['providers/local/shared-sysctl.ts'],
+  'writes into a scratch folder': [
+    'kube/images/build.ts',
+    'kube/images/buildah.ts',
+    'kube/images/built-layout.ts',
+    'kube/images/compress.ts',
+    'kube/images/dockerfile-build.ts',
+    'kube/images/host-build.ts',
+    'kube/images/last-layer.ts',
+    'kube/manifest/read/helm.ts',
+    'lab/apps/draft/compose/config.ts',
+    'lab/apps/read/builds.ts',
+    'lab/commands/grade/class/commands.ts',
+    'lab/commands/grade/class/files.ts',
+    'lab/commands/kubectl/call.ts',
+    'providers/vagrant/cloud-box.ts',
+    'providers/vagrant/provider.ts',
+    'scripts/secrets-program.ts',
+  ],
+}
+
+test('a file on this machine is written by engine/state/atomic.ts, whole or not at all', () => {
+  const allowed = Object.entries(filesByReason).flatMap(([reason, files]) => files.map(file => [file, reason]))
+  expect(findBypasses(plainWrite, Object.fromEntries(allowed)).filter(line => !scratchFolders.test(line))).toEqual([])
+})
+
+test('a record is parsed by engine/state/atomic.ts, which names a damaged one', () => {
+  expect(
+    findBypasses(/JSON\.parse\((await )?(readFile|readStored)(?!.*import\.meta\.url)/, {
+      'engine/process/installation.mjs': 'ships with andamio',
+      'kube/images/built-layout.ts': 'the builder has just written it',
+      'kube/images/bundle.ts': 'ships with andamio',
+      'kube/images/image-cache.ts': 'a damaged entry is a cache miss',
+      'kube/registry/oci-layout.ts': 'reads an OCI layout, which other programs write too',
+      'lab/state/checkpoint-store/store.ts': 'names the checkpoint',
+      'mirror/releases/catalog.ts': 'ships with andamio',
+      'providers/local/pristine.ts': 'ships with andamio',
+    }),
+  ).toEqual([])
+})
