@@ -59,7 +59,7 @@ function writeInput(stdin: NodeJS.WritableStream, input: ExecOptions['stdin']): 
 
 async function waitWithTimeout(
   running: RunningCommand,
-  { timeoutSeconds, signal }: ExecOptions,
+  { timeoutSeconds, signal, stdout }: ExecOptions,
   describe: () => { host: string; command: string; stderr: string },
 ): Promise<Awaited<RunningCommand['ended']>> {
   let stop: (reason: unknown) => void = () => undefined
@@ -70,6 +70,13 @@ async function waitWithTimeout(
   const interrupt = (): void => stop(signal?.reason)
   signal?.addEventListener('abort', interrupt, { once: true })
   if (signal?.aborted) interrupt()
+  // A destination that has failed, as on a full disk, reads no more, and the command would wait until its timeout.
+  const stopOutput = (error: Error): void => {
+    running.stdout.resume()
+    stop(error)
+  }
+  stdout?.on('error', stopOutput)
+  if (stdout?.errored) stopOutput(stdout.errored)
   let hasEnded = false
   const ended = running.ended.finally(() => {
     hasEnded = true
@@ -82,6 +89,7 @@ async function waitWithTimeout(
   } finally {
     clearTimeout(timer)
     signal?.removeEventListener('abort', interrupt)
+    stdout?.off('error', stopOutput)
   }
 }
 
