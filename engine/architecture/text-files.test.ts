@@ -6,7 +6,7 @@ const plainRead =
   /^(?!.*(\/proc\/|import\.meta\.url)).*\breadFile(Sync)?\(.*('utf-?8'|\)\.toString\(\))|legacyHookDecode\(|TextDecoder\(/
 
 /** They read only sources of andamio, and what their own programs have written. */
-const ownFolders = /^(mirror|systems|scripts\/(pins|schemas|test-role-program|transcript-program))\b/
+const ownFolders = /^(mirror|course\/systems|scripts\/(pins|schemas|transcript-program))\b/
 
 const filesByReason: Readonly<Record<string, readonly string[]>> = {
   'is the rule': ['engine/state/text-file.ts'],
@@ -23,6 +23,7 @@ const filesByReason: Readonly<Record<string, readonly string[]>> = {
     'kube/manifest/gateway/crds.ts',
     'lab/commands/kubectl/call.ts',
     'lab/commands/render/folder.ts',
+    'lab/commands/test/test-role.ts',
     'lab/daemons/background-forward.ts',
     'lab/state/checkpoint-store/store.ts',
     'providers/shared/keys.ts',

@@ -4,8 +4,8 @@ import { findBypasses } from './sources.ts'
 /** Logs are appended to, and may end anywhere. */
 const plainWrite = /(?<![.\w])(writeFile|copyFile|createWriteStream)(Sync)?\(|'write-file-atomic'/
 
-/** The mirror renames a finished build into place, and these scripts work in scratch folders or in Git. */
-const scratchFolders = /^(mirror|systems|scripts\/(picture|pins|schemas|test-role-program|transcript-program))\b/
+/** The mirror renames a finished build into place, and the others work in scratch folders or in Git. */
+const scratchFolders = /^(mirror|course\/systems|scripts\/(picture|pins|schemas|transcript-program))\b/
 
 const filesByReason: Readonly<Record<string, readonly string[]>> = {
   'is the rule': ['engine/state/atomic.ts'],
@@ -23,6 +23,8 @@ const filesByReason: Readonly<Record<string, readonly string[]>> = {
   ],
   'writes to /proc and /run': ['providers/local/shared-sysctl.ts'],
   'writes into a scratch folder': [
+    'course/commands/grade/class/commands.ts',
+    'course/commands/grade/class/files.ts',
     'kube/images/build.ts',
     'kube/images/buildah.ts',
     'kube/images/built-layout.ts',
@@ -33,12 +35,11 @@ const filesByReason: Readonly<Record<string, readonly string[]>> = {
     'kube/manifest/read/helm.ts',
     'lab/apps/draft/compose/config.ts',
     'lab/apps/read/builds.ts',
-    'lab/commands/grade/class/commands.ts',
-    'lab/commands/grade/class/files.ts',
     'lab/commands/kubectl/call.ts',
+    'lab/commands/secrets/edit.ts',
+    'lab/commands/test/test-role.ts',
     'providers/vagrant/cloud-box.ts',
     'providers/vagrant/provider.ts',
-    'scripts/secrets-program.ts',
   ],
 }
 
