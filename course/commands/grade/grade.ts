@@ -98,7 +98,7 @@ async function gradeOne(given: Rubric, { options: { values, extra }, io, onLab }
 
 async function gradeSubmissions(
   rubric: Rubric,
-  { values, extra, inventory, args: { rubric: rubricFile = '' } }: Options,
+  { values, extra, inventory, yes, args: { rubric: rubricFile = '' } }: Options,
   { stdout, stderr }: ProgramEnvironment,
 ): Promise<ExitCode> {
   const { submissions = '', out = '', roster, column, namespace, timeLimit = defaultMinutes } = values
@@ -112,6 +112,7 @@ async function gradeSubmissions(
     submissions,
     inventory,
     out,
+    yes,
     column,
     scale: parseScale(values.scale),
     rubric: withNamespace(rubric, namespace),

@@ -42,7 +42,7 @@ interface Asker {
   readonly signal?: AbortSignal
 }
 
-interface Question {
+export interface Question {
   readonly about: Topic
   /** What the user must know to answer. A refusal gives it as its cause. */
   readonly text?: string

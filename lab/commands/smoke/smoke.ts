@@ -4,9 +4,10 @@ import { rmSync } from 'node:fs'
 import { AndamioError, exitCode, fileUnwritable, usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Options } from '../../../engine/play/arguments/options.ts'
-import { type ConsentFlags, requireConsent } from '../../../engine/play/consent/consent.ts'
+import { type ConsentFlags, type Question, requireConsent } from '../../../engine/play/consent/consent.ts'
 import { createFile, writeFileAtomically } from '../../../engine/state/atomic.ts'
 import { leaveTerminalLab } from '../../../kube/terminal.ts'
+import { questionAboutPrice } from '../../inventory/planned-price.ts'
 import { formatReport } from './report.ts'
 import { PlaybookRunner } from './runner.ts'
 import { type ScratchInventory, writeScratchInventory } from './scratch-inventory.ts'
@@ -56,14 +57,12 @@ function createReport(file: string): void {
 
 function askToStart(scratch: ScratchInventory, price: string | undefined, options: ConsentFlags): Promise<void> {
   const { lab, provider, hasPriceLimit } = scratch
+  const question: Question = price
+    ? questionAboutPrice(price, hasPriceLimit)
+    : { about: 'harmless', text: `The test creates hosts with the provider ${provider}, at no cost.` }
   return requireConsent(
     { options },
-    {
-      about: price === undefined || hasPriceLimit ? 'harmless' : 'money',
-      text: price ?? `The test creates hosts with the provider ${provider}, at no cost.`,
-      prompt: `Create the lab ${lab}, test it and remove it?`,
-      adviceForScripts: 'To accept the cost, set `mostPerHour` under `ec2` in the inventory, or give --yes.',
-    },
+    { ...question, prompt: `Create the lab ${lab}, test it and remove it?` },
     { message: 'No host was created', next: 'Answer yes, or give --yes.' },
   )
 }

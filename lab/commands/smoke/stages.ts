@@ -1,6 +1,8 @@
 // The stages of a smoke test, and what counts as passing.
+
 import { exitCode } from '../../../engine/errors.ts'
 import type { Event, Failure } from '../../../engine/report/events.ts'
+import { findPlannedPrice } from '../../inventory/planned-price.ts'
 
 export interface Stage {
   readonly name: string
@@ -57,7 +59,7 @@ export async function runStages(
   const hasEnded = () =>
     runner.isInterrupted || results.some(({ verdict }) => verdict === 'failed' || verdict === 'interrupted')
   if (hasEnded()) return [...results, ...life.map(stage => skip(stage, 'not run'))]
-  await confirm(findPrice(planned))
+  await confirm(findPlannedPrice(planned.events))
   const hasCluster = planned.events.some(event => event.type === 'resource.end' && event.kind === 'kubeadm-init')
   try {
     for (const stage of life) {
@@ -74,11 +76,6 @@ export async function runStages(
 }
 
 const skip = ({ name }: Stage, verdict: StageResult['verdict']): StageResult => ({ name, verdict, problems: [] })
-
-const findPrice = ({ events }: PlaybookRun): string | undefined =>
-  events.flatMap(event =>
-    event.type === 'notice' && event.data && 'usdPerHourAtMost' in event.data ? event.text : [],
-  )[0]
 
 export const listChanged = ({ events }: PlaybookRun): readonly string[] =>
   events.flatMap(event =>

@@ -160,6 +160,17 @@ test('two students with one name, and a name that is a formula, get a row each',
   expect(brief(await grade({}, {}, { roster }))).toEqual(['Ana: 2', 'Ana: 0', ': ', "'=1+1: 0"])
 })
 
+test('labs that cost money need consent', async () => {
+  const price = { type: 'notice', text: 'This lab costs 0.10 USD an hour', data: { usdPerHourAtMost: 0.1 } } as Event
+  const run: RunCommand = async (args, call) =>
+    args.includes('--check') ? { ...done, events: [price] } : answerWith({})(args, call)
+  const failure = { code: 'cannot-ask', cause: expect.stringContaining('0.10 USD') }
+  await expect(grade(ana, {}, { run })).rejects.toMatchObject({ failure })
+  expect(commands).not.toContain('up')
+  await grade(ana, {}, { run, yes: true })
+  expect(commands).toContain('up')
+})
+
 const build = { code: 'image-build-failed', place: 'shop/Dockerfile:2' }
 const scratchBuild = { ...build, place: 'buildah bud --tag localhost/andamio-build/app-web:1' }
 const unready = { code: 'wait-timeout', message: 'Timed out after 600 s waiting for app to be ready' }

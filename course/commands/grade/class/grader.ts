@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path'
 import { parse } from 'yaml'
 import { AndamioError, exitCode, usageError } from '../../../../engine/errors.ts'
 import { commandFor } from '../../../../engine/inventory/command-for.ts'
+import { requireConsent } from '../../../../engine/play/consent/consent.ts'
 import { notYet, pollUntil } from '../../../../engine/process/poll.ts'
 import type { Failure } from '../../../../engine/report/events.ts'
 import { clip, duration } from '../../../../engine/report/text.ts'
@@ -13,6 +14,7 @@ import { submissionVariables } from '../../../../kube/manifest/read/submission.t
 import { NotGraded } from '../../../../lab/checks/forms.ts'
 import { listLabsNamed } from '../../../../lab/identity/record.ts'
 import { projectInventory } from '../../../../lab/inventory/default-inventory.ts'
+import { findPlannedPrice, questionAboutPrice } from '../../../../lab/inventory/planned-price.ts'
 import type { Mark } from '../marks.ts'
 import type { Result } from '../result.ts'
 import type { Rubric } from '../rubric.ts'
@@ -40,6 +42,8 @@ export interface GraderOptions {
   readonly limitSeconds: number
   /** A scratch folder, which is emptied for each submission. */
   readonly scratch: string
+  /** `--yes` accepts the price of the labs. */
+  readonly yes?: boolean
   readonly signal: AbortSignal
   readonly run: RunCommand
   progress(text: string): void
@@ -95,10 +99,21 @@ export class Grader {
 
   /** Throws if the teacher's inventory has errors, which would fail every submission. */
   async checkInventory(): Promise<void> {
-    this.#setup.inventory.write()
-    const { exit, failures } = await this.#run(['up', '--check', ...this.#labFlags], this.#setup.signal)
+    const { inventory, signal } = this.#setup
+    inventory.write()
+    const { exit, failures, events } = await this.#run(['up', '--check', ...this.#labFlags], signal)
     if (exit === exitCode.usage && failures[0]) throw usageError(failures[0])
     if (exit === exitCode.failed && failures[0]) throw new AndamioError(failures[0])
+    const price = findPlannedPrice(events)
+    if (price === undefined) return
+    await requireConsent(
+      { options: this.#setup, signal },
+      { ...questionAboutPrice(price, inventory.hasPriceLimit), prompt: 'Create such a lab for each submission?' },
+      { message: 'Nothing was graded', next: 'Answer yes, or use --inventory single, which is free.' },
+    ).catch((error: unknown) => {
+      // After an interrupt, the caller reports what has been graded.
+      if (!signal.aborted) throw error
+    })
   }
 
   /** `leftOut` describes files omitted from `tree`. The caller must call `removeLab`. Throws `NotGraded`. */

@@ -18,6 +18,7 @@ export interface LabInventory {
   readonly title: string
   /** Hash of the inventory's values. */
   readonly hash: string
+  readonly hasPriceLimit: boolean
   write(apps?: object): void
   remove(): void
 }
@@ -61,6 +62,7 @@ export async function openLabInventory(given: string, marks: string): Promise<La
     file,
     title: `lab ${lab} (${basename(given)})`,
     hash: hashOf([JSON.stringify({ ...document.toJS(), lab: undefined })]),
+    hasPriceLimit: document.toJS().ec2?.mostPerHour !== undefined,
     write(apps) {
       const copy = document.clone()
       if (apps) copy.set('apps', apps)
