@@ -208,7 +208,7 @@ has || { echo 'The image does not match the expected platform.' >&2; exit 1; }`
   onStep({ detail: `pulling ${base.written}` })
   try {
     await attempt(registry === registryOf(to.reference) ? to : {}).catch(async error => {
-      const login = needsLogin(outputOf(error)) && (await findLogin(registry))
+      const login = needsLogin(outputOf(error)) && (await findLogin(reference))
       if (!login) throw error
       await attempt({ login })
     })
