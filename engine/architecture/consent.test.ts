@@ -7,7 +7,7 @@ test('no other code looks for a terminal to ask on', () => {
     'engine/play/consent/prompt.ts': 'it reads the terminal for the rule',
     'engine/play/secrets/operator-secrets.ts': 'a password has no default, and no flag answers for it',
     'lab/commands/kubectl/kubectl.ts': 'it passes the terminal on to ssh',
-    'scripts/secrets-program.ts': 'it passes the terminal on to an editor',
+    'lab/commands/secrets/edit.ts': 'it passes the terminal on to an editor',
   }
   expect(
     findBypasses(/stdin\??\.isTTY|isatty\(|input: (process\.)?stdin|\/dev\/tty'|readline\/promises/, allowed),
@@ -19,7 +19,7 @@ test('no other code prompts by itself', () => {
     'engine/play/consent/consent.ts': 'it is the rule',
     'engine/play/consent/loss-gate.ts': 'it offers a backup as a third answer',
     'engine/play/secrets/operator-secrets.ts': 'it reads a password without echo',
-    'lab/commands/demo/demo.ts': '--pause waits for Enter',
+    'course/commands/demo/demo.ts': '--pause waits for Enter',
   }
   expect(findBypasses(/from '(\.|.*\/consent)\/prompt\.ts'/, allowed)).toEqual([])
 })

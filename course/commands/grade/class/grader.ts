@@ -97,14 +97,15 @@ export class Grader {
     this.#deadline = AbortSignal.timeout(Math.ceil(setup.limitSeconds * 1000))
   }
 
-  /** Throws if the teacher's inventory has errors, which would fail every submission. */
+  /** Throws if the teacher's inventory has errors, which would fail every submission. Asks about its price. */
   async checkInventory(): Promise<void> {
     const { inventory, signal } = this.#setup
     inventory.write()
     const { exit, failures, events } = await this.#run(['up', '--check', ...this.#labFlags], signal)
     if (exit === exitCode.usage && failures[0]) throw usageError(failures[0])
     if (exit === exitCode.failed && failures[0]) throw new AndamioError(failures[0])
-    const price = findPlannedPrice(events)
+    const price =
+      findPlannedPrice(events) ?? (inventory.isBilled ? 'The plan has no price for these hosts.' : undefined)
     if (price === undefined) return
     await requireConsent(
       { options: this.#setup, signal },

@@ -18,6 +18,7 @@ export interface LabInventory {
   readonly title: string
   /** Hash of the inventory's values. */
   readonly hash: string
+  readonly isBilled: boolean
   readonly hasPriceLimit: boolean
   write(apps?: object): void
   remove(): void
@@ -62,6 +63,7 @@ export async function openLabInventory(given: string, marks: string): Promise<La
     file,
     title: `lab ${lab} (${basename(given)})`,
     hash: hashOf([JSON.stringify({ ...document.toJS(), lab: undefined })]),
+    isBilled: document.toJS().provider === 'ec2',
     hasPriceLimit: document.toJS().ec2?.mostPerHour !== undefined,
     write(apps) {
       const copy = document.clone()
