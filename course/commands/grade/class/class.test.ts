@@ -161,7 +161,8 @@ test('two students with one name, and a name that is a formula, get a row each',
 })
 
 test('labs that cost money need consent', async () => {
-  const price = { type: 'notice', text: 'This lab costs 0.10 USD an hour', data: { usdPerHourAtMost: 0.1 } } as Event
+  const text = 'This lab costs 0.10 USD an hour'
+  const price: Event = { type: 'notice', at: '', level: 'info', text, data: { usdPerHourAtMost: 0.1 } }
   const run: RunCommand = async (args, call) =>
     args.includes('--check') ? { ...done, events: [price] } : answerWith({})(args, call)
   const failure = { code: 'cannot-ask', cause: expect.stringContaining('0.10 USD') }
