@@ -88,9 +88,10 @@ export class InventoryDocument {
     if (this.#problems.length >= MAX_PROBLEMS) this.throwIfAny()
   }
 
-  /** Returns warnings about numbers under these keys that YAML parsing changes, such as `1.10`. */
-  listNumberWarnings(keys: readonly string[]): readonly string[] {
-    return describeChangedNumbers(this.#document, keys).map(({ offset, message }) => `${this.#at(offset)}: ${message}`)
+  /** Reports the numbers under these keys that YAML parsing changes, such as `1.10`. */
+  reportChangedNumbers(keys: readonly string[]): void {
+    for (const { offset, path, ...problem } of describeChangedNumbers(this.#document, keys))
+      this.#problems.push({ place: this.#at(offset), path: path.map(shown).join('.'), ...problem })
   }
 
   /** Whether the text at `path` is written without quotes. */
@@ -296,18 +297,26 @@ export class InventoryDocument {
   }
 }
 
+interface ChangedNumber {
+  readonly offset: number
+  readonly path: Path
+  readonly message: string
+  readonly next: string
+}
+
 /** Finds the first numbers whose notation is lost in parsing: `1.10`, `0640`. With `keys`, only under those. */
-export function describeChangedNumbers(
-  document: Document,
-  keys?: readonly string[],
-): readonly { readonly offset: number; readonly message: string }[] {
-  const found: { offset: number; message: string }[] = []
+export function describeChangedNumbers(document: Document, keys?: readonly string[]): readonly ChangedNumber[] {
+  const found: ChangedNumber[] = []
   visit(document, {
-    Scalar(_, { value, source, range }, parents) {
+    Scalar(_, scalar, parents) {
+      const { value, source, range } = scalar
       if (typeof value !== 'number' || source === String(value)) return undefined
       if (keys && !parents.some(node => isPair(node) && keys.includes(String(node.key)))) return undefined
-      const message = `YAML reads ${source} as the number ${value}. Write "${source}" if it is text, or else ${value}`
-      return found.push({ offset: range?.[0] ?? 0, message }) < MAX_LISTED ? undefined : visit.BREAK
+      const message = `YAML reads ${source} as the number ${value}`
+      const next = `write "${source}" if it is text, or else ${value}`
+      return found.push({ offset: range?.[0] ?? 0, path: pathOf([...parents, scalar]), message, next }) < MAX_LISTED
+        ? undefined
+        : visit.BREAK
     },
   })
   return found

@@ -67,7 +67,7 @@ function checkedValue(lab: LabHosts, override: Override, options: VarsOptions): 
   const { role, name } = override
   const place = `--var ${role}.${name}`
   const defaultValue = options.roleVars[role]?.[name]
-  const value = readValue(override, defaultValue, options.warn)
+  const value = readValue(override, defaultValue)
   const isSecret =
     defaultValue instanceof Secret ||
     allVarsOf(lab, role, options.entryRoles).some(vars => secretsIn(vars[name] ?? null).length > 0)
@@ -92,14 +92,15 @@ function checkedValue(lab: LabHosts, override: Override, options: VarsOptions): 
  * The value is YAML. But a variable whose default is text takes it as typed (`1.10`, `a #b`), unless it is in quotes or
  * names a secret.
  */
-export function readValue({ role, name, text }: Override, defaultValue: unknown, warn?: (text: string) => void): Json {
+export function readValue({ role, name, text }: Override, defaultValue: unknown): Json {
   const place = `--var ${role}.${name}`
   const isYaml = typeof defaultValue !== 'string' || /^(["']).*\1$|^\{\s*secret:/s.test(text)
   if (text === '' || !isYaml) return text
   const document = parseDocument(text, { logLevel: 'silent' })
+  const [changed] = describeChangedNumbers(document)
+  if (changed) throw usageError({ message: `${place}: ${changed.message}`, place, next: `In YAML, ${changed.next}.` })
   try {
     if (document.errors.length + document.warnings.length > 0) throw new Error('not YAML')
-    for (const { message } of describeChangedNumbers(document)) warn?.(`${place}: ${message}`)
     return document.toJS()
   } catch {
     const next = 'Write a number, true, "text", [a, b] or { a: b }, within quotes for the shell.'

@@ -120,7 +120,7 @@ export function parseInventory(file: string, text: string, options: ParseOptions
     ...(inventory.apps && { apps: inventory.apps }),
     ...(inventory.systems?.length > 0 && { systems: inventory.systems }),
   }
-  for (const warning of document.listNumberWarnings(['vars', 'apps'])) options.warn?.(warning)
+  document.reportChangedNumbers(['vars', 'apps'])
   const lab = applyOverrides(asWritten, options.overrides ?? [], options)
   // Checks of the whole lab make sense only if its groups and provider are valid.
   const hasValidGroups = document.isValidAt(/^(hosts|groups|vars)?$|^groups\.|^hosts\.[^.]*(\.groups\b.*)?$/)

@@ -97,14 +97,15 @@ it.each([
   expect(output).toContain('lab.yaml:4:')
 })
 
-it('warns of numbers that YAML has changed', async () => {
-  const lines = ['roles: [{ role: ./web.mjs, vars: { any: [1.10, 0640, 1.5, "1.10"] } }]']
-  const { stdout } = await check(lines, ['--var', 'web.port=080'])
-  expect(stdout.match(/(lab.yaml:4:\d+|--var web.port): YAML reads \S+ as the number [\d.]*\d/g)).toEqual([
-    'lab.yaml:4:42: YAML reads 1.10 as the number 1.1',
-    'lab.yaml:4:48: YAML reads 0640 as the number 640',
-    '--var web.port: YAML reads 080 as the number 80',
+it('refuses numbers that YAML has changed', async () => {
+  const listed = await check(['roles: [{ role: ./web.mjs, vars: { any: [1.10, 0640, 1.5, "1.10"] } }]'])
+  expect(listed.output.match(/YAML reads \S+ as the number [\d.]*\d/g)).toEqual([
+    'YAML reads 1.10 as the number 1.1',
+    'YAML reads 0640 as the number 640',
   ])
+  const given = await check(['roles: [./web.mjs]'], ['--var', 'web.port=080'])
+  expect(given.output).toContain('--var web.port: YAML reads 080 as the number 80')
+  expect([listed.exit, given.exit]).toEqual([64, 64])
 })
 
 describe('a variable that names a secret', () => {

@@ -114,8 +114,7 @@ function parseVariable(text: string, role: AnyRole): readonly [string, unknown] 
       message: `--var ${text}: expected a name, = and a YAML value`,
       next: 'Write it as in --var port=8080.',
     })
-  const warn = (warning: string) => process.stderr.write(`${warning}\n`)
-  const read = readValue({ role: role.name, name, text: value }, role.vars[name], warn)
+  const read = readValue({ role: role.name, name, text: value }, role.vars[name])
   // Secret paths must be absolute, because the test's inventory is in another folder.
   return [name, replaceSecrets(read, secret => ({ secret: `${resolve(secret.file)}#${secret.name}` }))]
 }
