@@ -5,6 +5,7 @@ import { secondsToHash } from '../resource/stamp.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { numberedLinesScript } from './foreign-lines.ts'
 import { heading, type PathState, pathScript, readPath, section, unescapeMount } from './path-state.ts'
+import { type Member, membersScript, type Properties, readBlocks, readMembers } from './unit-members.ts'
 
 export type Mounted = { readonly source: string; readonly type: string }
 
@@ -21,6 +22,8 @@ export type UnitState = {
   readonly stale: readonly string[]
   /** The unit's own file, if the resource writes it. */
   readonly file: PathState | null
+  /** The services that it groups, if the probe has asked for them and there are any. */
+  readonly members?: readonly Member[]
   /** Topmost mount at the path of a mount unit. */
   readonly mounted: Mounted | null
 }
@@ -39,11 +42,12 @@ interface UnitProbeOptions {
   readonly device?: string | undefined
   /** Does not count a daemon-reload that systemd wants for all units, unless a file of this one has changed. */
   readonly verifiesReload?: boolean
+  readonly readsMembers?: boolean
 }
 
 /** All units of a play are read by one `systemctl show`; mounts are read from the kernel's table, because stat may hang. */
 export function unitProbe(options: UnitProbeOptions): HostProbe<UnitState> {
-  const { unit, inputs, file, where, bindOf, device, verifiesReload } = options
+  const { unit, inputs, file, where, bindOf, device, verifiesReload, readsMembers } = options
   const watchedPaths = file ? [...inputs, file] : inputs
   return {
     of: 'host',
@@ -56,6 +60,7 @@ export function unitProbe(options: UnitProbeOptions): HostProbe<UnitState> {
       ...(bindOf ? [`bind ${bindOf}\t${where}`] : []),
       ...(device ? [`device ${device}`] : []),
       ...(verifiesReload ? [`reload ${unit}`] : []),
+      ...(readsMembers ? [`group ${unit}`] : []),
     ],
     script: unitScript,
     timeoutSeconds: secondsToHash(inputs),
@@ -66,7 +71,9 @@ export function unitProbe(options: UnitProbeOptions): HostProbe<UnitState> {
       if (properties.LoadState === 'not-found' && !found) return absent
       const isUnchanged = verifiesReload && section(output, 'unchanged').split('\n').includes(unit)
       const needsReload = properties.NeedDaemonReload === 'yes' && !isUnchanged
+      const members = readsMembers ? readMembers(section(output, 'members'), unit) : []
       return present({
+        ...(members.length > 0 && { members }),
         ...(properties.Id && properties.Id !== unit && { id: properties.Id }),
         load: properties.LoadState ?? '',
         active: properties.ActiveState ?? '',
@@ -109,7 +116,7 @@ function unitScript(keys: readonly string[]): string {
     keysOfKind('input', keys),
     keysOfKind('where', keys),
   ]
-  const reloads = keysOfKind('reload', keys)
+  const [reloads, groups] = [keysOfKind('reload', keys), keysOfKind('group', keys)]
   const properties = 'Id,Names,LoadState,ActiveState,UnitFileState,InvocationID,NeedDaemonReload,DropInPaths'
   return [
     sh`command -v systemctl >/dev/null || { echo 'no systemctl'; exit 0; }`,
@@ -121,6 +128,7 @@ function unitScript(keys: readonly string[]): string {
   do if [ -s "$file" ]; then echo "$file"; fi; done
 done`,
     ...(reloads.length > 0 ? [heading('unchanged'), unchangedUnitsScript(reloads)] : []),
+    ...(groups.length > 0 ? [heading('members'), membersScript(groups)] : []),
     heading('boot'),
     bootScript(units),
     missingLinksScript(units),
@@ -217,14 +225,9 @@ function readEnabled(output: string, unit: string, state: string): string {
   return ['enabled', 'disabled'].find(result => lines.includes(`${state} ${unit} ${result}`)) ?? state
 }
 
-type Properties = Readonly<Record<string, string>>
-
 /** Finds the block of `unit`, which may be an alias, in the output of `systemctl show`. */
 function readUnit(output: string, unit: string): Properties {
-  for (const block of output.split(/\n\n+/)) {
-    const properties = Object.fromEntries(
-      block.split('\n').map(line => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1)]),
-    )
+  for (const properties of readBlocks(output)) {
     // Names are escaped, the Id is not.
     if (properties.Id === unit || properties.Names?.split(' ').includes(unit)) return properties
   }

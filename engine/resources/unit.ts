@@ -16,6 +16,7 @@ import {
   stateOf,
   withFile,
 } from './file-part.ts'
+import { isFromUser } from './host-defaults.ts'
 import { checkName } from './names.ts'
 import { findMissingPrerequisite } from './prerequisites.ts'
 import {
@@ -27,6 +28,7 @@ import {
   unitProbe,
   writeMarker,
 } from './systemd-probe.ts'
+import { watchStartScript } from './unit-members.ts'
 
 export interface UnitSpec {
   /** The unit's name with its suffix: `nginx.service`. */
@@ -40,6 +42,8 @@ export interface UnitSpec {
   readonly file?: FilePart
   readonly reload?: boolean
   readonly validate?: string
+  /** It counts as running only with its members, and is watched after its start. */
+  readonly isWatched?: boolean
 }
 
 const running = (state: UnitState | undefined): boolean => state?.active === 'active' || state?.active === 'reloading'
@@ -56,6 +60,10 @@ const statesOfOtherFiles = new Set(['generated', 'alias', 'transient'])
 const isLostWithNewFile = (enabled: string, { content }: FilePart): boolean =>
   statesOfOtherFiles.has(enabled) || (enabled === 'static' && hasLine(content, '[Install]', true))
 const linkedStates = new Set(['enabled', 'partly-enabled', 'enabled-runtime', 'linked'])
+
+/** The members that do not run although the unit does. */
+const listDown = (state: UnitState | undefined): readonly string[] =>
+  (running(state) ? (state?.members ?? []) : []).flatMap(({ id, isDown }) => (isDown ? id : []))
 
 export function unitChanges(
   desired: UnitSpec,
@@ -75,6 +83,9 @@ export function unitChanges(
   return [
     ...file,
     ...compare(attributes as DesiredState, found),
+    ...(desired.running
+      ? listDown(state).map(id => ({ attribute: `member ${id}`, before: 'down', after: 'running' }))
+      : []),
     ...staleChanges(desired, state, will, file.length > 0),
   ]
 }
@@ -154,8 +165,14 @@ export async function applyUnit(
     steps.push(sh`systemctl ${desired.enabled ? 'enable' : 'disable'} ${isNew ? ['--no-reload'] : []} -- ${unit}`)
   if (!differs('enabled') || isNew) steps.push(reloadWhereNeeded(desired, state))
   if (differs('running') && !desired.running) steps.push(sh`systemctl stop -- ${unit}`)
-  if ((desired.running && differs('running')) || differs('has'))
-    steps.push(...validateCommands(desired), ...startCommands(desired, { verb: startVerb(desired, state), isNew }))
+  const startsUnit = (desired.running && differs('running')) || differs('has')
+  const members = (state?.members ?? []).map(({ id }) => id)
+  if (startsUnit || differs('member')) {
+    steps.push(...validateCommands(desired))
+    if (members.length > 0) steps.push(sh`systemctl reset-failed -- ${members} 2>/dev/null || :`)
+    if (startsUnit) steps.push(...startCommands(desired, { verb: startVerb(desired, state), isNew }))
+    if (desired.isWatched) steps.push(watchStartScript(unit, members))
+  }
   const what = `apply the declared state of ${unit}`
   await on.run(steps.join('\n'), { what, timeoutSeconds: 300, ...withFile(desired.file, state?.file ?? null) })
 }
@@ -233,7 +250,10 @@ export interface SystemdUnitOptions {
    * `[Install]` section.
    */
   readonly enabled?: boolean
-  /** Runs now. Unchanged if undefined. */
+  /**
+   * Runs now, and so do the services that it groups, such as `postgresql@15-main`. One that dies within 3 s of its start
+   * fails the run. Unchanged if undefined.
+   */
   readonly running?: boolean
   /**
    * Files, packages or any other resources that it uses: if it runs, it is restarted when one has changed since its
@@ -292,8 +312,10 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
     ...(file && { file }),
     ...(reload && { reload }),
     ...(validate !== undefined && { validate }),
+    isWatched: isFromUser(options),
   }
-  const probed = { unit, inputs, ...(file && { file: file.path }) }
+  const readsMembers = desired.isWatched && running === true
+  const probed = { unit, inputs, readsMembers, ...(file && { file: file.path }) }
   // With a misspelled name, `freshAfter` would restart nothing.
   const mustExist = (): boolean => Boolean(resource.site && options.freshAfter) && running === undefined
   const resource: Resource<UnitState> = {
@@ -303,7 +325,7 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
     watches,
     probe: unitProbe(probed),
     ...(!running && { probeFor: () => unitProbe({ ...probed, verifiesReload: true }) }),
-    ...(running && { health: unitHealth(unit) }),
+    ...(running && { health: unitHealth(unit, readsMembers) }),
     ...((reload || validate) && { wish: { reload: reload ?? false, validate: validate ?? '' } }),
     diff: (current, will) => {
       const changes = unitChanges(desired, current, will)
@@ -335,8 +357,10 @@ export function systemdUnit(options: SystemdUnitOptions): Resource<UnitState> {
       if (isReloadOnly) await on.run('systemctl daemon-reload', { what: `load ${unit} again`, timeoutSeconds: 300 })
       else await applyUnit(on, desired, current, unseen)
     },
-    adviseOn: remaining =>
-      running && remaining.some(({ attribute }) => attribute === 'running') ? adviseOnExit(unit) : undefined,
+    adviseOn(remaining) {
+      const down = remaining.find(({ attribute }) => /^(running$|member )/.test(attribute))
+      return running && down ? adviseOnExit(down.attribute.split(' ')[1] ?? unit) : undefined
+    },
   }
   return resource
 }
@@ -367,12 +391,14 @@ const adviseOnExit = (unit: string): string =>
   `The unit has exited: see \`journalctl -u ${unit}\` on the host. ` +
   'A service of Type=oneshot counts as running only with RemainAfterExit=yes.'
 
-function unitHealth(unit: string): Health<UnitState> {
+function unitHealth(unit: string, readsMembers: boolean): Health<UnitState> {
   return {
-    probe: unitProbe({ unit, inputs: [] }),
+    probe: unitProbe({ unit, inputs: [], readsMembers }),
     findOutage(current, host) {
       const part = `${unit.replace(/\.service$/, '')} on ${host}`
       if (current.is === 'absent') return { part, state: 'is not installed' }
+      const down = listDown(current.state)
+      if (down.length > 0) return { part, state: `is not running (${down.join(', ')} is down)` }
       if (running(current.state)) return undefined
       return {
         part,
