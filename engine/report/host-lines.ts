@@ -45,7 +45,8 @@ function lineBuilder(event: { readonly host: string; readonly at: string }, word
     const { host } = event
     const details = allDetails.filter(detail => detail !== '')
     const texts = changes.map(change => `${change.text ?? ''}\0${change.noText ?? ''}`)
-    const key = [word, what, ...details, ...texts].map(text => maskHostName(text, host)).join('\0\0')
+    // Only one diff and one output are printed for a group, so those must be equal as they are.
+    const key = [...[word, what, ...details].map(text => maskHostName(text, host)), ...texts, output].join('\0\0')
     return { host, at: Date.parse(event.at), key, word, paint, what, details, seconds, changes, id, output }
   }
 }

@@ -17,7 +17,7 @@ function shown(files: Readonly<Record<string, readonly string[]>>): readonly str
   for (const [name, lines] of Object.entries(files))
     for (const host of ['a', 'b'])
       emitResourceEnd(script, play, host, 'role', `file ${name}`, 'changed', {
-        changes: [{ attribute: 'content', before: null, after: 'x', text: patch(name, lines) }],
+        changes: [{ attribute: 'content', before: null, after: 'x', text: patch(name, lines.map(line => line.replace('HOST', host))) }],
       })
   const stream = new Sink(100)
   const reporter = prettyReporter({ stream, tty: false, diff: true, verbose: true })
@@ -49,4 +49,8 @@ it('repeats content that is as short as a reference, and content that differs in
     'the same as on a',
   ])
   expect(shown({ '/etc/first': long, '/etc/second': [...long.slice(1), 'five'] })).toHaveLength(12)
+})
+
+it("shows each host's own text", () => {
+  expect(shown({ '/etc/mailname': ['HOST'] }).filter(line => /^\+\w/.test(line))).toEqual(['+a', '+b'])
 })

@@ -15,6 +15,8 @@ export interface HostWriter extends HostShell {
   makeDirectory(directory: UploadDirectory): Promise<void>
   /** Runs a read-only script without the host's lock or the lease, e.g. while the host reboots. */
   poll(script: string): Promise<string>
+  /** Shows a line of a command's output at once. Set only with `--verbose`. */
+  readonly printLine?: ((text: string) => void) | undefined
   /** Makes the run read the host's facts again. */
   rebooted(): Promise<void>
   /** Returns the writer of another target, e.g. of the cluster that creates a join token. */

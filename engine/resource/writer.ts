@@ -33,6 +33,7 @@ interface WriterOptions {
   readonly emit: Emit
   /** Aborted when the run is interrupted: ends the wait for the host's lock. */
   readonly signal: AbortSignal
+  readonly isVerbose?: boolean | undefined
   /** If omitted, only the host's lock is checked. */
   readonly permission?: WritePermission
   /** Called with the name of each command as it starts; the returned function is called when the command has ended. */
@@ -58,6 +59,7 @@ export class HostWriterOverSsh implements HostWriter {
   readonly host: string
   readonly facts: HostFacts
   readonly signal: AbortSignal
+  readonly printLine: HostWriter['printLine']
   readonly #parts: WriterOptions
   #uptimeAhead: number
 
@@ -66,6 +68,9 @@ export class HostWriterOverSsh implements HostWriter {
     this.facts = parts.facts
     this.signal = parts.signal
     this.#parts = parts
+    this.printLine = parts.isVerbose
+      ? text => parts.emit({ type: 'notice', level: 'info', shown: true, text: `${this.host}, ${text}` })
+      : undefined
     this.#uptimeAhead = parts.facts.uptimeAheadSeconds
   }
 

@@ -78,6 +78,6 @@ test('another gid comes with a warning about the files of the group', async () =
   expect(await warningsOf(group({ name: 'team', gid: 10031 }))).toEqual([expect.stringContaining('keep the gid 10030')])
 })
 
-test.each(['root; id', 'Root', '-x', '', 'a'.repeat(33)])('account %j is refused', name => {
+test.each(['root; id', '1000', '-x', '', 'a'.repeat(33)])('account %j is refused', name => {
   expect(() => user({ name })).toThrow(TypeError)
 })

@@ -25,7 +25,8 @@ export type UserState = {
 }
 export type GroupState = { readonly gid: number }
 
-export const checkAccount = (name: string): string => checkName('account name', name, /^[a-z_][a-z0-9_.-]{0,31}$/)
+/** As useradd(8) accepts them: `Debian-snmp`, `_apt`, `ana@example.org`, and Samba's `pc1$`. A number would be an ID. */
+export const checkAccount = (name: string): string => checkName('account name', name, /^(?!\d+$)\w[\w.@-]{0,31}\$?$/)
 
 /**
  * Reads the host's own accounts from its files: directory services are slow, and these resources must not change them.
@@ -48,7 +49,7 @@ const accounts = <S extends UserState | GroupState>(
 })
 
 const storedHashScript = (key: string): string =>
-  `${heading(key)}; ${sh`sed -n ${`s/^${key.slice('password '.length).replaceAll('.', '[.]')}:\\([^:]*\\):.*/\\1/p`} /etc/shadow || exit`}`
+  `${heading(key)}; ${sh`sed -n ${`s/^${key.slice('password '.length).replace(/[.$]/g, '[$&]')}:\\([^:]*\\):.*/\\1/p`} /etc/shadow || exit`}`
 
 /** Like usermod and userdel, it ignores processes with another root directory, such as those of containers. */
 const processesScript = sh`set --; for process in /proc/[0-9]*; do [ ! "$process/root" -ef / ] || set -- "$@" "$process/status"; done
@@ -229,6 +230,8 @@ export function user(options: UserOptions): Resource<UserState> {
   const password = passwordOf(options)
   for (const account of [name, ...groups, ...(group ? [group] : [])]) checkAccount(account)
   for (const path of [home, shell]) if (path !== undefined) checkPath(path)
+  // useradd creates the user's own group, but cannot name it as a supplementary one.
+  const otherGroups = groups.filter(one => one !== name || group !== undefined)
   const declared: Record<string, Json> = {}
   for (const [attribute, value] of Object.entries({ uid, group, home, shell, comment }))
     if (value !== undefined) declared[attribute] = value
@@ -253,7 +256,7 @@ export function user(options: UserOptions): Resource<UserState> {
     kind: 'user',
     id: name,
     probe: userProbe(name, {
-      needed: [...(group === undefined ? [] : [group]), ...groups],
+      needed: [...(group === undefined ? [] : [group]), ...otherGroups],
       password,
       uid,
       needsIdle:
@@ -279,11 +282,12 @@ export function user(options: UserOptions): Resource<UserState> {
         ...(shell === undefined ? ['--shell', system ? '/usr/sbin/nologin' : '/bin/sh'] : []),
         ...(system ? ['--system'] : ['--create-home']),
         ...(group !== undefined ? [] : 'namesakeGid' in current ? ['--gid', name] : ['--user-group']),
-        ...(groups.length > 0 ? ['--groups', groups.join(',')] : []),
+        ...(otherGroups.length > 0 ? ['--groups', otherGroups.join(',')] : []),
       ]
+      const joinOwnGroup = otherGroups.length < groups.length ? sh`; usermod --append --groups ${name} -- ${name}` : ''
       const script =
         current.is === 'absent'
-          ? sh`useradd ${settings} ${creationArgs()} -- ${name}`
+          ? sh`useradd ${settings} ${creationArgs()} -- ${name}` + joinOwnGroup
           : modifyScript(options, current.state)
       if (changes(current).length > 0)
         await on.run(script, { what: `${current.is === 'absent' ? 'add' : 'change'} user ${name}` })

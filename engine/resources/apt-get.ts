@@ -93,6 +93,30 @@ if [ -e "$1" ] || [ -n "$(dpkg --audit)" ]; then dpkg --configure -a ${keepConfi
   throwIfAptFailed(on, await runWhenUnlocked(on, script, 'finish interrupted package work'), 'dpkg --configure -a')
 }
 
+const policyFile = '/usr/sbin/policy-rc.d'
+const ownersPolicyFile = `${policyFile}.andamio.orig`
+/** It forbids only what our own commands start, so one that a killed run has left does no harm. */
+const policy = `#!/bin/sh
+[ -z "$ANDAMIO_NO_SERVICES" ] || exit 101
+[ ! -x ${ownersPolicyFile} ] || exec ${ownersPolicyFile} "$@"`
+
+/** Runs `work` such that packages start and restart no service, by Debian's policy-rc.d. */
+export async function withoutStartingServices(on: HostShell, work: (on: HostShell) => Promise<void>): Promise<void> {
+  const forbid = sh`if [ -e ${policyFile} ] && ! grep -q ANDAMIO_NO_SERVICES ${policyFile}; then
+  mv -T ${policyFile} ${ownersPolicyFile}
+fi
+printf '%s\n' ${policy} | install -m 0755 /dev/stdin ${policyFile}`
+  const allow = sh`if [ -e ${ownersPolicyFile} ]; then mv -fT ${ownersPolicyFile} ${policyFile}; else rm -f ${policyFile}; fi`
+  await on.run(forbid, { what: 'keep services from starting' })
+  await work({
+    host: on.host,
+    signal: on.signal,
+    run: (script, options) => on.run(`export ANDAMIO_NO_SERVICES=1\n${script}`, options),
+    upload: file => on.upload(file),
+    waiting: (...wait) => on.waiting(...wait),
+  }).finally(() => on.run(allow, { what: 'let services start again' }))
+}
+
 /** A mirror may have been built by a clock that is ahead of the host's. Lists that have expired are still refused. */
 const anyFutureDate = `Acquire::Max-FutureTime=${10 * 365 * 24 * 3600}`
 

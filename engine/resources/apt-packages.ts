@@ -1,11 +1,21 @@
 import { AndamioError } from '../errors.ts'
 import type { Change, Failure } from '../report/events.ts'
-import type { HostWriter } from '../resource/host.ts'
+import type { HostShell } from '../resource/host-shell.ts'
 import { type Eventual, Late } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
 import { type Absent, absent, type Declarer, type Present, type Ref, type Resource } from '../resource/resource.ts'
 import { sh } from '../shell/sh.ts'
-import { type AptResult, aptGet, aptMark, fetchLists, removePackages, repairDpkg, throwIfAptFailed } from './apt-get.ts'
+import {
+  type AptResult,
+  aptGet,
+  aptMark,
+  fetchLists,
+  purge,
+  removePackages,
+  repairDpkg,
+  throwIfAptFailed,
+  withoutStartingServices,
+} from './apt-get.ts'
 import { replaceListsWith } from './apt-repository.ts'
 import { compare } from './content.ts'
 import {
@@ -15,6 +25,7 @@ import {
   installProbe,
   type PackageState,
   type PackagesState,
+  purgeProbe,
   replacingProbe,
   withoutArchitecture,
 } from './dpkg-probe.ts'
@@ -41,6 +52,8 @@ export interface AptPackage {
 export interface AptPackagesOptions {
   /** Units that their installation starts, as Debian's packages do. */
   readonly starts?: readonly string[]
+  /** With `false`, their installation starts no service, so that the role can configure it first. It still starts at boot. */
+  readonly startServices?: boolean
   /** Further resources that their installation alters. */
   readonly alters?: readonly Ref[]
   /** The release to install missing packages from: `bookworm-backports`. */
@@ -58,7 +71,7 @@ export interface AptPackagesOptions {
  */
 export function aptPackages(
   packages: readonly (string | AptPackage)[],
-  { starts = [], alters = [], id, release, downgrade = false }: AptPackagesOptions = {},
+  { starts = [], alters = [], id, release, downgrade = false, startServices = true }: AptPackagesOptions = {},
 ): Resource<PackagesState> {
   const wanted = packages.map(one => (typeof one === 'string' ? { name: one } : one))
   for (const { name, version, keeps, replaces = [], deb } of wanted) {
@@ -85,7 +98,7 @@ export function aptPackages(
     alters: [...starts.map(unitRef), ...alters],
     probe,
     probeFor: declarer => withOwnHolds(probe, wanted, declarer),
-    ...(flags.length > 0 && { wish: { flags } }),
+    ...((flags.length > 0 || !startServices) && { wish: { flags, startServices } }),
     diff: current => [
       ...wanted.flatMap(one => packageChange(one, current.is === 'present' ? current.state[one.name] : undefined)),
       ...automatic(current).map(name => ({ attribute: `${name} mark`, before: 'auto', after: 'manual' })),
@@ -100,7 +113,8 @@ export function aptPackages(
       const released = names.filter(name => current.is === 'present' && current.state[name]?.heldByRole)
       if (released.length > 0) await aptMark(on, 'unhold', released)
       try {
-        await install(on, wanted, current, flags)
+        const installWith = (apt: HostShell) => install(apt, wanted, current, flags)
+        await (startServices ? installWith(on) : withoutStartingServices(on, installWith))
       } catch (error) {
         // What stopped apt may stop apt-mark too. The role's `aptHold` then restores the hold in the next run.
         if (released.length > 0) await aptMark(on, 'hold', released).catch(() => undefined)
@@ -200,7 +214,7 @@ const wouldRemove = (installed: string, others: readonly string[]): Failure => (
 })
 
 /** Installs packages that another resource needs, in any version, with the same waits and errors. */
-export const installPackages = (on: HostWriter, names: readonly string[]): Promise<void> =>
+export const installPackages = (on: HostShell, names: readonly string[]): Promise<void> =>
   install(
     on,
     names.map(name => ({ name })),
@@ -208,7 +222,7 @@ export const installPackages = (on: HostWriter, names: readonly string[]): Promi
   )
 
 async function install(
-  on: HostWriter,
+  on: HostShell,
   wanted: readonly AptPackage[],
   current: Present<PackagesState> | Absent,
   flags: readonly string[] = [],
@@ -244,7 +258,7 @@ async function install(
 const debFolder = '/var/cache/andamio/debs'
 
 /** Returns a package's argument for `apt-get install`. Downloads a .deb, and checks that it is the declared one. */
-async function argumentFor(on: HostWriter, { name, version, deb }: AptPackage): Promise<string> {
+async function argumentFor(on: HostShell, { name, version, deb }: AptPackage): Promise<string> {
   const desired = version instanceof Late ? checkVersion(version.now()) : version
   if (desired === undefined) return name
   if (!deb) return `${name}=${desired}`
@@ -274,7 +288,7 @@ const staleListErrors =
 const missingBuildErrors = /^E: (Version .* was not found|Failed to fetch \S+\.deb +404 )/m
 
 /** Whether a repository was added or changed after the last update of the lists. */
-async function areListsStale(on: HostWriter): Promise<boolean> {
+async function areListsStale(on: HostShell): Promise<boolean> {
   const script = sh`
 lists=/var/lib/apt/lists
 for file in /etc/apt/sources.list /etc/apt/sources.list.d/*.list /etc/apt/sources.list.d/*.sources; do
@@ -283,27 +297,37 @@ done`
   return (await on.run(script, { what: 'compare package lists with their sources' })) === 'older'
 }
 
-/** Removes packages. Their configuration and data stay. Fails if other packages need them. */
+export interface AptPackagesAbsentOptions {
+  /** Also deletes their configuration, and often their data, so that they can be installed afresh. */
+  readonly purge?: boolean
+  /** Default: the names, joined. */
+  readonly id?: string
+}
+
+/** Removes packages. By default their configuration and data stay. Fails if other packages need them. */
 export function aptPackagesAbsent(
   names: readonly string[],
-  { id }: { readonly id?: string } = {},
+  { id, purge: purges = false }: AptPackagesAbsentOptions = {},
 ): Resource<PackagesState> {
   names.forEach(checkPackage)
+  const lossOf = (name: string) => ({ what: `the configuration and data of ${name}`, consent: 'given' }) as const
   return {
     kind: 'apt-packages',
     id: id ?? names.join(' '),
-    probe: dpkgProbe(names),
+    probe: purges ? purgeProbe(names) : dpkgProbe(names),
+    ...(purges && { wish: { purge: true } }),
     diff: current =>
       current.is === 'absent'
         ? []
-        : Object.entries(current.state).map(([attribute, { version }]) => ({
-            attribute,
+        : Object.entries(current.state).map(([name, { version }]) => ({
+            attribute: name,
             before: version,
             after: null,
+            ...(purges && { loses: [lossOf(name)] }),
           })),
     apply: async (on, current) => {
       // Remove before the repair, because a package whose configuration fails can only be removed.
-      if (current.is === 'present') await removePackages(on, Object.keys(current.state))
+      if (current.is === 'present') await (purges ? purge : removePackages)(on, Object.keys(current.state))
       await repairDpkg(on)
     },
   }

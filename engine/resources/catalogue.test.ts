@@ -18,12 +18,12 @@ test.each([
   ['editFile', [{ path: '/etc/x', edits: [{ replace: /a/ }] }], 'needs the option with'],
   ['editFile', [{ path: '/etc/x', edits: ['a'] }], 'an edit is one of'],
   ['firewall', [{ allow: [{ ports: 22 }] }], 'did you mean port?'],
-  ['command', [{ id: 'a', run: ':', creates: '/srv/db', freshAfter: [] }], 'freshAfter and creates: keep one guard'],
+  ['command', [{ id: 'a', run: ':', creates: '/srv/db', always: true }], 'has always'],
   ['file', [{ path: '/etc/sudoers.d/ana.conf', content: '' }], 'sudo would ignore /etc/sudoers.d/ana.conf'],
   ['file', [{ path: '/etc/cron.d/a.b', content: '* * * * * root true' }], /cron would ignore.*its name.*newline/],
   ['render', ['listen {{ port }};', { port: 80 }], 'not rendered as Jinja'],
   ['pipPackages', [['flask']], 'needs the option venv'],
-  ['pipPackages', [['flask>=3'], { venv: '/opt/app' }], 'name==version'],
+  ['pipPackages', [['flask 3'], { venv: '/opt/app' }], 'not a Python package'],
   ['gitCheckout', [{ path: '/srv/app' }], 'not a repository'],
 ])('%s refuses a mistake: %j', (name, args, why) => {
   expect(() => call(name, ...args)).toThrow(why)

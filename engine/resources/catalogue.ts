@@ -69,8 +69,9 @@ const checks: { readonly [N in Name]?: Spec } = {
     id: 'string',
     release: 'string',
     downgrade: 'boolean',
+    startServices: 'boolean',
   }),
-  aptPackagesAbsent: spec('aptPackagesAbsent', 1, { id: 'string' }),
+  aptPackagesAbsent: spec('aptPackagesAbsent', 1, { id: 'string', purge: 'boolean' }),
   aptRepository: spec('aptRepository', 0, {
     name: 'string',
     uri: 'any',
@@ -286,7 +287,7 @@ function withValidation(name: string, make: Factory): Factory {
     // `paths.map(directoryAbsent)` passes an index and the list.
     const isIndex = typeof given === 'number' && Array.isArray(args[argumentIndex + 1])
     if (!isIndex) checkOptions(name, given === undefined ? {} : given, options, required)
-    const completed = withCheckedPipes(name, 'preserve' in options ? fromUser(given) : given)
+    const completed = withCheckedPipes(name, 'preserve' in options || name === 'systemdUnit' ? fromUser(given) : given)
     const result = make(...(completed === given ? args : args.with(argumentIndex, completed)))
     refuseIgnoredOptions(name, args)
     return result

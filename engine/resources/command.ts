@@ -1,32 +1,31 @@
 import { isDeepStrictEqual } from 'node:util'
 import { AndamioError } from '../errors.ts'
-import type { Change } from '../report/events.ts'
-import type { HostWriter } from '../resource/host.ts'
-import { withSizeLimit } from '../resource/host-query.ts'
+import type { HostWriter, RunOptions } from '../resource/host.ts'
 import { type Eventual, known, Late } from '../resource/late.ts'
 import type { HostProbe } from '../resource/probe.ts'
-import { type Answer, absent, type Declarer, everyRun, present, type Ref, type Resource } from '../resource/resource.ts'
-import { flatRefs, inputsOf, type Refs, secondsToHash } from '../resource/stamp.ts'
+import { type Answer, absent, type Declarer, everyRun, type Ref, type Resource } from '../resource/resource.ts'
+import { flatRefs, type Refs } from '../resource/stamp.ts'
 import { asUser } from '../shell/as-user.ts'
 import { withOutputPipe } from '../shell/output-pipe.ts'
 import { withPipefail } from '../shell/pipefail.ts'
 import { Secret, secretDigest } from '../shell/secret.ts'
 import { sh } from '../shell/sh.ts'
 import {
-  parseRecord,
-  readLegacyScript,
-  readRecordsScript,
-  recordFile,
-  withRecord,
-  writeRecordScript,
-} from './command-records.ts'
+  bothOf,
+  type CommandState,
+  type Guard,
+  guardByInputs,
+  guardByPath,
+  guardByScript,
+  guardByValue,
+} from './command-guards.ts'
+import { parseRecord, readRecordsScript, recordFile, withRecord, writeRecordScript } from './command-records.ts'
 import { describeDoubt, type Evidence, judgeByGuard, judgeByRecords, type Verdict } from './command-verdict.ts'
 import { bytes, type Content, compare, sha256 } from './content.ts'
 import { checkEnvironment, conceal, exportPublic, exportSecrets } from './environment.ts'
 import { pathProbe } from './file.ts'
 import { checkPath } from './names.ts'
 import { isWithin } from './prerequisites.ts'
-import { hashInputsScript } from './systemd-probe.ts'
 
 interface Common {
   /** Description for people and plans: `unpack the CNI plugins`. */
@@ -77,19 +76,18 @@ export type CommandOptions = Common &
       }
   )
 
-type CommandState = string | { readonly [key: string]: string }
 type Command = Resource<CommandState>
 type Behaviour = Omit<Command, 'kind' | 'id'>
 
 /**
- * A command, with a way to see that it has run. Use it only if no other resource fits. One that has begun and not
+ * A command, with a way to see that it has run. Use it only if no other resource fits. The forms may be combined, apart from
+ * `always`: it then runs if any of them says so. One that has begun and not
  * succeeded is never taken for done. A process that it leaves behind keeps running, and its output is discarded.
  */
 export function command(options: CommandOptions): Command {
   const { id, run, env, after, alters } = options
   if (id === undefined || run === undefined) throw new TypeError('a command needs the options id and run')
   checkEnvironment(`command ${id}`, env)
-  refuseSeveralGuards(options)
   return {
     kind: 'command',
     id,
@@ -102,66 +100,46 @@ export function command(options: CommandOptions): Command {
 
 const wishOf = (options: Common) => ({ run: options.run, digest: secretDigest(definitionOf(options) ?? '') })
 
-const guardsOf = (options: CommandOptions): readonly string[] =>
-  ['always', 'freshAfter', 'creates', 'done', 'get'].filter(name => (Reflect.get(options, name) ?? false) !== false)
-
-function refuseSeveralGuards(options: CommandOptions): void {
-  const guards = guardsOf(options)
-  if (guards.length > 1) throw new TypeError(`the command ${options.id} has ${guards.join(' and ')}: keep one guard`)
+/** The options of all guards. */
+interface Guards {
+  readonly always?: boolean
+  readonly creates?: string
+  readonly done?: string
+  readonly get?: string
+  readonly want?: Eventual<string | number | Secret>
+  readonly freshAfter?: Refs
 }
 
-function behaviourOf(options: CommandOptions): Behaviour {
-  const [guard] = guardsOf(options)
-  if (guard === 'always')
+/** With several guards, the command runs if any of them says so. */
+function behaviourOf(options: Common & Guards): Behaviour {
+  const { id, always, creates, done, get, want, freshAfter } = options
+  const inGuard = (fragment: string) => () =>
+    conceal(exportSecrets(options.env)) + inContext(options, `set +eu\n${fragment}`)
+  const guards = [
+    creates !== undefined && guardByPath(checkPath(creates)),
+    done !== undefined && guardByScript(id, inGuard(done)),
+    get !== undefined && guardByValue(id, inGuard(get), want),
+  ].filter(guard => guard !== false)
+  const guard = guards.length > 0 ? guards.reduceRight((second, first) => bothOf(first, second)) : undefined
+  if (always && (guard || freshAfter))
+    throw new TypeError(`the command ${id} has always, so its other guard would have no effect: keep one of them`)
+  if (always)
     return {
       ...everyRun,
       probe: { of: 'host', keys: [], script: () => ':', parse: () => absent },
       apply(on) {
-        return execute(on, options, scriptOf(options, this))
+        return execute(on, options, scriptOf(on, options, this))
       },
     }
-  if (guard === 'freshAfter' && 'freshAfter' in options) return guardByInputs(options, options.freshAfter)
-  if (guard === 'creates' && 'creates' in options) return guardByPath(options, checkPath(options.creates))
-  if (guard === 'done' && 'done' in options) return guardByScript(options, options.done)
-  if (guard === 'get' && 'get' in options) return guardByValue(options, options.get, options.want)
+  const behaviour = freshAfter ? watchInputs(options, freshAfter, guard) : guard && recordAttempts(options, guard)
+  if (behaviour)
+    return creates === undefined ? behaviour : withPath(behaviour, creates, !freshAfter && guards.length === 1)
   throw new TypeError(
-    `the command ${options.id} needs creates, done or freshAfter, or get with want, to show whether it must run (freshAfter: [] runs it once, always: true every time)`,
+    `the command ${id} needs creates, done or freshAfter, or get with want, to show whether it must run (freshAfter: [] runs it once, always: true every time)`,
   )
 }
 
-/** A way to see whether a command must run. */
-interface Guard {
-  /** Names its records on the host. */
-  readonly key: string
-  /** Its records belong to this path, whichever role and id the command has. */
-  readonly creates?: string
-  /** Shell text that sets `$answer`, or exits. It prints nothing, and so needs no subshell. */
-  script(): string
-  parse(output: string): Answer<CommandState>
-  diff(current: Answer<CommandState>): readonly Change[]
-  /** The hash of what it wants, if the command's definition does not cover that. */
-  wanted?(): string
-  /** Shell text that sets `$andamio_inputs`. If it is given, the records alone show whether the command is done. */
-  readonly hashInputs?: string
-  readonly timeoutSeconds?: number
-}
-
-const diffDone = ({ is }: Answer<CommandState>): readonly Change[] =>
-  compare({ done: true }, { done: is === 'present' })
-const parseYes = (output: string): Answer<CommandState> => (output === 'yes' ? present('done') : absent)
-
-function guardByPath(options: Common, creates: string): Behaviour {
-  // The shell's own test cannot tell a missing path from an I/O error.
-  const script = () => sh`if [ -e ${creates} ] || [ -L ${creates} ]; then answer=yes
-elif LC_ALL=C stat -- ${creates} 2>&1 | grep -qE 'No such file|Not a directory'; then answer=no
-else stat -- ${creates} >&2 || exit; answer=yes; fi`
-  const behaviour = recordAttempts(options, {
-    key: `creates\0${creates}`,
-    creates,
-    script,
-    parse: parseYes,
-    diff: diffDone,
-  })
+function withPath(behaviour: Behaviour, creates: string, isOnlyGuard: boolean): Behaviour {
   const probe = pathProbe(creates)
   const mayRemove = ({ kind, id }: Ref) => (kind === 'file' || kind === 'directory') && isWithin(creates, id)
   return {
@@ -171,54 +149,14 @@ else stat -- ${creates} >&2 || exit; answer=yes; fi`
       adviseOn: () => `creates takes ${creates} literally, not as a pattern. Name one path, or use done as the guard.`,
     }),
     // Only the existence of the path matters, so the type of its state is irrelevant.
-    probe: probe as Command['probe'] & typeof probe,
+    ...(isOnlyGuard && { probe: probe as Command['probe'] & typeof probe }),
     refuse: (current, will) => (will.earlier?.().some(mayRemove) ? undefined : behaviour.refuse?.(current, will)),
   }
 }
 
-const guardScriptOf = (options: Common, fragment: string): string =>
-  conceal(exportSecrets(options.env)) + inContext(options, `set +eu\n${fragment}`)
-
-function guardByScript(options: Common, done: string): Behaviour {
-  // In a subshell, so that an `exit` in the fragment does not end the script.
-  const script = () => `(\n${guardScriptOf(options, done)}\n) >/dev/null
-case $? in (0) answer=yes ;; (1) answer=no ;; (*) exit 2 ;; esac`
-  return recordAttempts(options, { key: `guard\0${options.id}`, script, parse: parseYes, diff: diffDone })
-}
-
-function guardByValue(options: Common, get: string, want: Eventual<string | number | Secret>): Behaviour {
-  if (want === undefined || want === null) throw new TypeError(`the command ${options.id} has get, and needs want too`)
-  const textOf = (value: string | number | Secret = ''): string =>
-    (value instanceof Secret ? value.reveal() : String(value)).replace(/\n+$/, '')
-  const comparable = (value: string | number | Secret): string =>
-    known(want) instanceof Secret ? secretDigest(textOf(value)) : textOf(value)
-  const desired = want instanceof Late ? want.map(comparable) : comparable(want)
-  return recordAttempts(options, {
-    key: `guard\0${options.id}`,
-    // After a failure, the output is dropped: it may be a secret.
-    script: () => `answer=$(\n${withSizeLimit(guardScriptOf(options, get))}\n) || exit`,
-    // A late value may turn out to be a secret.
-    parse: output => (known(want) === undefined ? absent : present(comparable(output))),
-    diff: current => compare({ value: desired }, current.is === 'present' ? { value: current.state } : {}),
-    wanted: () => sha256(textOf(known(want))),
-  })
-}
-
-function guardByInputs(options: Common, freshAfter: Refs): Behaviour {
+function watchInputs(options: Common, freshAfter: Refs, other: Guard | undefined): Behaviour {
   const watches = flatRefs(freshAfter)
-  const inputs = inputsOf(watches)
-  const hashInputs = `${hashInputsScript(inputs)}
-andamio_inputs=none; [ -z "$sums" ] || andamio_inputs=$(printf %s "$sums" | sha256sum)
-andamio_inputs=\${andamio_inputs%% *}`
-  const script = () => `${hashInputs}\n${readLegacyScript(options.id)}\nanswer="$andamio_inputs\n$legacy"`
-  const guard: Guard = {
-    key: options.id,
-    hashInputs,
-    script,
-    parse: () => absent,
-    diff: diffDone,
-    timeoutSeconds: secondsToHash(inputs),
-  }
+  const guard = guardByInputs(options.id, watches, other)
   const behaviour = recordAttempts(options, guard)
   return {
     ...behaviour,
@@ -280,9 +218,9 @@ function recordAttempts(options: Common, guard: Guard): Behaviour {
         verdict = await awaitEarlierRun(on, options, guard, verdict.header.role)
         if (verdict.is === 'done') return ''
       }
-      if (!verdict) return execute(on, options, scriptOf(options, this))
+      if (!verdict) return execute(on, options, scriptOf(on, options, this))
       const { header, obsolete } = verdict
-      const script = withRecord(scriptOf(options, this), {
+      const script = withRecord(scriptOf(on, options, this), {
         file: fileOf(guard, header.role),
         header,
         obsolete,
@@ -314,7 +252,7 @@ const probeWithRecords = (options: Common, guard: Guard, declarer: Declarer): Ho
 function judge(options: Common, guard: Guard, { role, listAll }: Declarer, output: string) {
   const lines = output.split('\n')
   const [head, body] = [lines.slice(0, lines.indexOf('answer')), lines.slice(lines.indexOf('answer') + 1, -1)]
-  const [inputs = guard.wanted?.(), ...legacy] = guard.hashInputs ? body.filter(Boolean) : []
+  const [inputs = guard.wanted?.(), ...legacy] = guard.hashInputs ? body.splice(0, 2).filter(Boolean) : []
   const evidence: Evidence = {
     role,
     file: fileOf(guard, role),
@@ -328,9 +266,11 @@ function judge(options: Common, guard: Guard, { role, listAll }: Declarer, outpu
       ),
   }
   const found = guard.parse(body.join('\n'))
-  const verdict = guard.hashInputs ? judgeByRecords(evidence) : judgeByGuard(evidence, guard.diff(found).length === 0)
-  const answer = guard.hashInputs && verdict.is === 'done' ? present('done') : found
-  return { answer, verdict, isLocked: head.includes('locked') }
+  const [isSatisfied, isLocked] = [guard.diff(found).length === 0, head.includes('locked')]
+  if (!guard.hashInputs) return { answer: found, verdict: judgeByGuard(evidence, isSatisfied), isLocked }
+  const recorded = judgeByRecords(evidence)
+  const verdict: Verdict = recorded.is === 'done' && !isSatisfied ? { is: 'due', header: recorded.header } : recorded
+  return { answer: recorded.is === 'done' ? found : absent, verdict, isLocked }
 }
 
 /** Probes again under the host's lock, which a command holds to its end, also after its connection was lost. */
@@ -351,8 +291,17 @@ function definitionOf({ run, user, cwd, env = {}, stdin = '' }: Common): string 
 }
 
 /** The lab's own scripts are written for plain sh. */
-const scriptOf = (options: Common, { site }: Behaviour): string =>
-  withOutputPipe(inContext(options, site ? withPipefail(options.run, 'action') : options.run))
+function scriptOf(on: HostWriter, options: Common, { site }: Behaviour): string {
+  const script = inContext(options, site ? withPipefail(options.run, 'action') : options.run)
+  return isLive(on, options) ? `${withOutputPipe(script, { isUnbuffered: true })} >&2` : withOutputPipe(script)
+}
+
+/** Whether its output is printed line by line. A secret of several lines could not be masked then. */
+const isLive = (on: HostWriter, { env = {}, stdin }: Common): boolean =>
+  on.printLine !== undefined &&
+  ![stdin, ...Object.values(env)]
+    .map(known<unknown>)
+    .some(value => value instanceof Secret && /\n./.test(value.reveal()))
 
 /** Adds the user, the directory and the public variables. Exits 1 if the user or the directory does not exist yet. */
 function inContext({ user, cwd, env = {} }: Common, script: string): string {
@@ -369,13 +318,37 @@ async function execute(on: HostWriter, options: Common, script: string, inputs =
   for (const value of Object.values(env)) if (value instanceof Late) value.now()
   const secrets = exportSecrets(env)
   const variables = [`andamio_definition=${definitionOf(options)} andamio_inputs=${inputs}`, ...secrets].join('\n')
-  const run = (text: string, input?: Buffer) =>
-    on.run(text, { what, timeoutSeconds, ...(input && { stdin: input }) }).then(applyCarriageReturns, adviseOnTimeout)
+  function run(text: string, input?: Buffer): Promise<string> {
+    const request = { what, timeoutSeconds, ...(input && { stdin: input }) }
+    const running = isLive(on, options) ? runLive(on, text, request) : on.run(text, request)
+    return running.then(applyCarriageReturns, adviseOnTimeout)
+  }
   if (secrets.length === 0 && stdin === undefined && !(known(Reflect.get(options, 'want')) instanceof Secret))
     return run(`${variables}\n${script}`)
   const input = [`${Buffer.from(variables).toString('base64')}\n`, bytes(stdin ?? '')].map(part => Buffer.from(part))
   const readVariables = 'read -r andamio_line; eval "$(echo "$andamio_line" | base64 -d)"'
   return run(`${readVariables}\n${script}`, Buffer.concat(input))
+}
+
+/** The output of a command that ends sooner is shown with its result. */
+const quietSeconds = 2
+
+/** Prints the lines of stderr as they arrive, once the command has taken a while. Returns those that it has not printed. */
+async function runLive(on: HostWriter, script: string, request: RunOptions): Promise<string> {
+  const lines: string[] = []
+  let isLong = false
+  function flush(): void {
+    isLong = true
+    for (const line of lines.splice(0))
+      if (line !== '') on.printLine?.(`${request.what}: ${applyCarriageReturns(line)}`)
+  }
+  using _ = setTimeout(flush, quietSeconds * 1000)
+  function onStderrLine(line: string): void {
+    lines.push(line)
+    if (isLong) flush()
+  }
+  await on.run(script, { ...request, onStderrLine })
+  return lines.join('\n').trimEnd()
 }
 
 function adviseOnTimeout(error: unknown): never {

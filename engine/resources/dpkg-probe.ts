@@ -43,6 +43,12 @@ export const dpkgProbe = (names: readonly string[]): HostProbe<PackagesState> =>
   parse: output => resultOf(readStates(output, names)),
 })
 
+/** Also finds the packages of which only the configuration is left. */
+export const purgeProbe = (names: readonly string[]): HostProbe<PackagesState> => ({
+  ...dpkgProbe(names),
+  parse: output => resultOf(readStates(output, names, { ...statuses, c: 'config-files' })),
+})
+
 /**
  * For packages that must be installed. Also reads apt's marks, and counts a virtual package as installed if a provider
  * is.
@@ -107,11 +113,11 @@ function queryScript(names: readonly string[]): string {
   return qualified.length === 0 ? plain : `${plain} && { ${query(sh`\${Package}:\${Architecture}`, qualified)}; }`
 }
 
-function readStates(output: string, names: readonly string[]): PackagesState {
+function readStates(output: string, names: readonly string[], counted = statuses): PackagesState {
   const found: Record<string, PackageState> = {}
   for (const line of output.split('\n')) {
     const [name = '', flags = '', version = ''] = line.split(/ +/)
-    const status = statuses[flags.charAt(1)]
+    const status = counted[flags.charAt(1)]
     // If there is a package for two architectures, the installed one counts.
     if (!names.includes(name) || status === undefined || found[name]?.status === 'installed') continue
     found[name] = { version, held: flags.startsWith('h'), status }

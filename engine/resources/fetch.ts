@@ -1,7 +1,7 @@
 /** Downloads that run on the host, so large files never pass through the operator's machine. */
 import { findExistingParent, makeStage } from '../connection/upload.ts'
 import { AndamioError } from '../errors.ts'
-import type { HostWriter } from '../resource/host.ts'
+import type { HostShell } from '../resource/host-shell.ts'
 import { type Eventual, known } from '../resource/late.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { bytes } from './content.ts'
@@ -46,7 +46,7 @@ const timeoutSeconds = 3600
  * `checksum-mismatch` without running `script`. `prelude` may set curl's environment.
  */
 export async function fetchAndRun(
-  on: HostWriter,
+  on: HostShell,
   download: Download,
   folder: string,
   script: string,

@@ -64,3 +64,15 @@ test('an unknown ref is refused; a repository that does not answer is unknown', 
     `git ${path}: unknown`,
   ])
 })
+
+test('a submodule that has moved does not block the checkout (ansible#29654)', async () => {
+  const git = 'git -c protocol.file.allow=always'
+  await inside('/srv/library', 'git init -qb main; commit a')
+  await inside('/srv/origin', `${git} submodule -q add /srv/library lib; commit 3`)
+  await runAsPredicted(root(), checkout())
+  await inside(path, `${git} submodule -q update --init`)
+  await inside('/srv/library', 'commit b')
+  await inside('/srv/origin', `${git} submodule -q update --remote; git add lib; commit 4`)
+  await runAsPredicted(root(), checkout())
+  expect(await inside(path, `${git} submodule -q update; cat version lib/version`)).toBe('4\nb')
+})

@@ -40,7 +40,8 @@ const deployed = 'refs/andamio/deployed'
 const environment = 'export GIT_TERMINAL_PROMPT=0 GIT_OPTIONAL_LOCKS=0'
 
 /**
- * A checkout of one commit, with a detached HEAD and without submodules. The host resolves a branch or tag once in a
+ * A checkout of one commit, with a detached HEAD. Submodules are left to a later `command` with
+ * `git submodule update --init`. The host resolves a branch or tag once in a
  * run, so the commit that is reported is the one that is checked out. Modified files and local commits are refused;
  * untracked files stay.
  */
@@ -85,9 +86,9 @@ ${raw(asUser(user, [environment, resolved ? '' : resolve, stateScript(path)].joi
     apply: async on => {
       const checkOut = sh`${raw(environment)}; cd ${path}
 [ -e .git ] || git init --quiet
-git fetch --quiet ${depth === undefined ? ['--tags', '--force'] : ['--depth', depth]} -- ${repository} ${commit.now()}
+git fetch --quiet --no-recurse-submodules ${depth === undefined ? ['--tags', '--force'] : ['--depth', depth]} -- ${repository} ${commit.now()}
 git update-ref ${`${deployed}-next`} ${commit.now()}
-git checkout --quiet --no-overwrite-ignore --detach ${commit.now()}
+git checkout --quiet --no-recurse-submodules --no-overwrite-ignore --detach ${commit.now()}
 git update-ref ${deployed} HEAD
 git remote set-url origin ${repository} 2>/dev/null || git remote add origin ${repository}`
       const script = sh`umask 022
@@ -101,7 +102,7 @@ ${raw(asUser(user, checkOut))}`
 const stateScript = (path: string): string => sh`commit= origin= changes=
 if [ -e ${`${path}/.git`} ]; then
   cd ${path}
-  changes=$(git status --porcelain --untracked-files=no)
+  changes=$(git status --porcelain --untracked-files=no --ignore-submodules)
   origin=$(git config remote.origin.url) || :
   if commit=$(git rev-parse --quiet --verify HEAD) && [ -z "$changes" ]; then
     changes=$(git log --format='commit %h' HEAD --not --remotes --tags --glob=${`${deployed}*`})

@@ -29,7 +29,10 @@ const checkPackage = (one: AptPackage): Findings => [
 ]
 
 const rules: Rules = {
-  aptPackages: packages => packages.filter(one => typeof one !== 'string').flatMap(checkPackage),
+  aptPackages: (packages, { starts = [], startServices } = {}) => [
+    ...packages.filter(one => typeof one !== 'string').flatMap(checkPackage),
+    startServices === false && starts.length > 0 && 'starts beside startServices: false. Remove one of them.',
+  ],
   aptRepository: ({ key }) => ['content' in key && 'file' in key && 'key.file beside key.content. Remove one of them.'],
   command: options => [
     isSet(Reflect.get(options, 'want')) &&

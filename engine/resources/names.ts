@@ -20,5 +20,5 @@ export const checkMode = (mode: string): string => checkName('mode of four octal
  */
 export function ownerPair(owner: string | number): string {
   const [user, group] = String(owner).split(':')
-  return checkName('owner', `${user}:${group ?? user}`, /^[A-Za-z0-9_][A-Za-z0-9_.-]*:[A-Za-z0-9_][A-Za-z0-9_.-]*$/)
+  return checkName('owner', `${user}:${group ?? user}`, /^\w[\w.@-]*\$?:\w[\w.@-]*\$?$/)
 }

@@ -4,7 +4,7 @@ import { asUser } from '../shell/as-user.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { checkAccount } from './accounts.ts'
 import { refusePassword } from './fetch.ts'
-import { checkPath } from './names.ts'
+import { checkName, checkPath } from './names.ts'
 import { missingPrerequisitesFor } from './obstacles.ts'
 import { findMissingPrerequisite, withPrerequisites } from './prerequisites.ts'
 
@@ -17,18 +17,20 @@ export interface PipOptions {
   readonly index?: string
 }
 
-/** Versions by normalized name. */
+/** Versions by normalized name; and the complex requirements that are met, by their text. */
 export type PipState = { readonly [name: string]: string }
 
 interface Requirement {
   readonly text: string
   readonly name: string
   readonly version: string | undefined
+  /** It has extras or a range of versions, which only pip can judge. */
+  readonly isComplex: boolean
 }
 
 /**
- * Python packages in a virtual environment, each as `name` or `name==version`. Without a version, an installed one
- * stays. Debian and Ubuntu do not let pip change the system's Python.
+ * Python packages in a virtual environment, as pip names them: `flask`, `flask==3.1.0`, `flask[async]>=3,<4`. An
+ * installed version that fits stays. Debian and Ubuntu do not let pip change the system's Python.
  */
 export function pipPackages(packages: readonly string[], options: PipOptions): Resource<PipState> {
   const { venv, user = 'root', index } = options
@@ -37,8 +39,9 @@ export function pipPackages(packages: readonly string[], options: PipOptions): R
   return {
     ...identify(requirements, options),
     diff: current =>
-      requirements.flatMap(({ name, version }) => {
+      requirements.flatMap(({ text, name, version, isComplex }) => {
         const before = versionsOf(current)[name] ?? null
+        if (isComplex) return text in versionsOf(current) ? [] : { attribute: name, before, after: text }
         const isMet = before !== null && (version === undefined || isSameVersion(before, version))
         return isMet ? [] : { attribute: name, before, after: version ?? 'installed' }
       }),
@@ -59,7 +62,10 @@ ${raw(asUser(user, install))}`
 export function pipPackagesAbsent(names: readonly string[], options: Omit<PipOptions, 'index'>): Resource<PipState> {
   const { venv, user = 'root' } = options
   return {
-    ...identify(names.map(parseRequirement), options),
+    ...identify(
+      names.map(name => parseRequirement(checkName('package name', name, /^[^[<>~,]+$/))),
+      options,
+    ),
     diff: current =>
       Object.entries(versionsOf(current)).map(([attribute, before]) => ({ attribute, before, after: null })),
     refuse: (current, will) => findMissingPrerequisite(`pip ${venv}`, missingPrerequisitesFor(user, current), will),
@@ -77,7 +83,7 @@ const versionsOf = (current: Present<PipState> | Absent): PipState => (current.i
 
 function identify(requirements: readonly Requirement[], { venv, user = 'root' }: PipOptions) {
   const names = requirements.map(({ name }) => name)
-  const probe = withPrerequisites(pipProbe(checkPath(venv), names), [
+  const probe = withPrerequisites(pipProbe(checkPath(venv), user, requirements), [
     'program python3',
     `user ${checkAccount(user)}`,
     `trusted-path ${venv}`,
@@ -89,9 +95,12 @@ function identify(requirements: readonly Requirement[], { venv, user = 'root' }:
 const normalize = (name: string): string => name.toLowerCase().replace(/[-_.]+/g, '-')
 
 function parseRequirement(text: string): Requirement {
-  const [, name, version] = /^([a-z\d][\w.-]*)(?:==(\d[\w.!+]*))?$/i.exec(text) ?? []
-  if (name === undefined) throw new TypeError(`not a Python package (name or name==version): ${JSON.stringify(text)}`)
-  return { text, name: normalize(name), version }
+  const [, name, rest = ''] =
+    /^([a-z\d][\w.-]*)((?:\[[\w., -]+\])?(?: *(?:[=!~<>]=|[<>]) *\d[\w.!+*]*(?: *,|$))*)$/i.exec(text) ?? []
+  if (name === undefined)
+    throw new TypeError(`not a Python package, such as name, name==1.2 or name[extra]>=1,<2: ${JSON.stringify(text)}`)
+  const version = /^==([^*,]+)$/.exec(rest)?.[1]
+  return { text, name: normalize(name), version, isComplex: rest !== '' && version === undefined }
 }
 
 /** PEP 440: 2.0 is 2.0.0, 2024.01 is 2024.1, and a local label such as `+cpu` counts only if it is asked for. */
@@ -100,15 +109,39 @@ function isSameVersion(installed: string, desired: string): boolean {
   return canonical(desired.includes('+') ? installed : installed.replace(/\+.*/, '')) === canonical(desired)
 }
 
+/** Prints `met REQUIREMENT` for each of its arguments that is installed, with what its extras need. */
+const judgeRequirements = `import sys
+from importlib.metadata import distributions
+from pip._vendor.packaging.requirements import Requirement
+
+def is_met(wanted):
+    for found in distributions(name=wanted.name):
+        needs = [need for need in map(Requirement, found.requires or []) if is_extra(need, wanted.extras)]
+        return wanted.specifier.contains(found.version, prereleases=True) and all(map(is_met, needs))
+    return False
+
+def is_extra(need, extras):
+    return need.marker and not need.marker.evaluate({"extra": ""}) and any(need.marker.evaluate({"extra": extra}) for extra in extras)
+
+for text in sys.argv[1:]:
+    if is_met(Requirement(text)):
+        print("met", text)`
+
 /** Reads the names of the metadata folders: `pip list` takes half a second. */
-const pipProbe = (venv: string, names: readonly string[]): HostProbe<PipState> => ({
-  of: 'host',
-  keys: [],
-  script: () => sh`printf '%s\n' ${venv}/lib/python*/site-packages/*-info`,
-  parse: output => {
-    const installed = [...output.matchAll(/\/([\w.]+)-([^/-]+?)(?:-py[\d.]+)?\.(?:dist|egg)-info$/gm)]
-      .map(([, name = '', version = '']) => [normalize(name), version] as const)
-      .filter(([name]) => names.includes(name))
-    return installed.length > 0 ? present(Object.fromEntries(installed)) : absent
-  },
-})
+function pipProbe(venv: string, user: string, requirements: readonly Requirement[]): HostProbe<PipState> {
+  const complex = requirements.flatMap(({ text, isComplex }) => (isComplex ? text : []))
+  const judge = asUser(user, sh`${`${venv}/bin/python`} -IBc ${judgeRequirements} ${complex}`)
+  return {
+    of: 'host',
+    keys: [],
+    script: () => sh`printf '%s\n' ${venv}/lib/python*/site-packages/*-info
+${raw(complex.length > 0 ? sh`[ ! -x ${`${venv}/bin/pip`} ] || ${raw(judge)}` : '')}`,
+    parse: output => {
+      const installed = [...output.matchAll(/\/([\w.]+)-([^/-]+?)(?:-py[\d.]+)?\.(?:dist|egg)-info$/gm)]
+        .map(([, name = '', version = '']) => [normalize(name), version] as const)
+        .filter(([name]) => requirements.some(wanted => wanted.name === name))
+      const met = complex.filter(text => output.split('\n').includes(`met ${text}`)).map(text => [text, 'met'] as const)
+      return installed.length > 0 ? present(Object.fromEntries([...installed, ...met])) : absent
+    },
+  }
+}

@@ -11,20 +11,20 @@ const [endLine, endPattern] = ['andamio: end of output $$', String.raw`andamio:[
  * open, or write into the output of later commands, and eventually be killed by SIGPIPE. So the script writes to its
  * own pipe, which `cat` drains after the script exits, for as long as any process has the pipe open.
  */
-export const withOutputPipe = (script: string): string => `(
+export const withOutputPipe = (script: string, { isUnbuffered = false } = {}): string => `(
 andamio_options=$-; set +e; exec 4>&1
 andamio_script() {
 case $andamio_options in (*e*) set -e ;; esac
 ${script}
 }
-${relay}
+${relay(isUnbuffered)}
 )`
 
-const relay = sh`andamio_status=$(
+const relay = (isUnbuffered: boolean): string => sh`andamio_status=$(
   exec 3>&1 >&4 4>&-
   { (exec 2>&1 3>&-; andamio_script); echo $? >&3; echo "${raw(endLine)}"; } | {
     exec 3<&0
-    LC_ALL=C sed "/${raw(endPattern)}/{s///;q;}"
+    LC_ALL=C sed${raw(isUnbuffered ? ' -u' : '')} "/${raw(endPattern)}/{s///;q;}"
     exec >/dev/null 2>&1; cd /; cat <&3 &
   }
 )

@@ -47,11 +47,6 @@ it.each([{ always: true }, { freshAfter: [] }, { creates: '/etc/t/dump' }, { fre
   },
 )
 
-it('a pipe in a guard has the status of its last program', async () => {
-  const app = command({ id: 'install', run: 'false', done: 'false | cat', reason: 'a test' })
-  expect(await run({ app })).toMatchObject({ exit: 0, changes: [] })
-})
-
 it.each(['echo debug=on >', 'rm ', 'chmod 600 '])('a reload is not lost if a run undoes `%s` and fails', async edit => {
   const settings = file({ path: '/etc/t/settings', content: 'debug=off\n', mode: '0644' })
   const reload = command({ id: 'reload', run: 'echo reloaded >>/etc/t/log', freshAfter: [settings] })
@@ -158,5 +153,26 @@ describe('the record of an earlier release', () => {
   ] as const)('may have replaced that of another role: %s', async (word, expected) => {
     await answer(word, { shop: once('2'), blog: once('1') })
     expect(await log()).toBe(expected)
+  })
+})
+
+describe('several guards', () => {
+  const table = file({ path: '/etc/t/table', content: 'a' })
+  const [index, run1] = ['/etc/t/index', 'echo ran >>/etc/t/log; echo 1 >/etc/t/index']
+
+  it.each([
+    { creates: index, freshAfter: [table] },
+    { done: `test -e ${index}`, reason: '', freshAfter: [table] },
+    { creates: index, get: `cat ${index}`, want: 1, freshAfter: [table] },
+    { creates: index, done: `grep -q 1 ${index}`, reason: '', get: `cat ${index}`, want: 1 },
+  ])('run the command if any of them says so (%#)', async guards => {
+    const roles = { mail: [table, command({ id: 'index', run: run1, ...guards })] }
+    const second = 'freshAfter' in guards ? 'echo b >/etc/t/table' : `echo 11 >${index}`
+    for (const drift of [':', `rm ${index}`, second]) {
+      await root().sh(drift)
+      expect((await run(roles, true)).changes).not.toEqual([])
+      expect([(await run(roles)).exit, await run(roles, true)]).toMatchObject([0, { exit: 0, changes: [] }])
+    }
+    expect(await log()).toBe('ran ran ran')
   })
 })

@@ -1,11 +1,15 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest'
+import type { Event } from '../../report/events.ts'
 import type { ResourceList } from '../../resource/resource.ts'
 import { resources } from '../../resources/catalogue.ts'
 import { usePrivateRoot } from '../../resources/testing/private-root.ts'
 import { Secret } from '../../shell/secret.ts'
 import { useStateHome } from '../../testing/scratch.ts'
 import type { RunOptions } from '../context.ts'
+import { defineRole } from '../roles/role.ts'
 import { type Declare, runRole } from '../testing/run-role.ts'
+import { performSteps } from '../testing/runs.ts'
+import { play } from './play.ts'
 
 const { attempt, command, directory, file, fileAbsent, folder, read, symlink, text } = resources
 const root = usePrivateRoot()
@@ -197,4 +201,26 @@ describe('attempt', () => {
     expect(await cycle(declare)).toEqual(['would-change unknown', 'changed', 'ok'])
     expect(await root().sh('ls /etc/t')).toBe('f')
   })
+})
+
+it('prints the output of a long command while it runs, with --verbose', async () => {
+  const token = new Secret('printed-while-running')
+  const script = 'echo "first $TOKEN"; until [ -e /etc/t/seen ]; do sleep 0.1; done; echo last >&2'
+  const lines: string[] = []
+  function on(event: Event): void {
+    if (event.type !== 'notice' || !event.shown) return
+    lines.push(event.text.replace(/^\S+, /, ''))
+    // The command ends only after its first line was shown.
+    if (lines.length === 1) void root().sh('touch /etc/t/seen')
+  }
+  const role = defineRole({
+    name: 'own',
+    resources: () => [command({ id: 'build', run: script, env: { TOKEN: token }, always: true })],
+  })
+  const { exit } = await performSteps([play('Build', { on: 'all', roles: [role] })], {
+    options: { verbose: true },
+    connect: () => async () => root().connection,
+    reporters: [{ on, close: () => undefined }],
+  })
+  expect([exit, lines]).toEqual([0, ['build: first ***', 'build: last']])
 })

@@ -94,7 +94,7 @@ function evaluateOnce(run: Run, target: string, roles: readonly AnyRole[]) {
     try {
       const resolved = resolveVars(role, inventoryVarsOf(run.lab, target, role.name), view)
       return listOf(
-        withDefinedVars(resolved, vars => role[part]?.(vars, view)),
+        withDefinedVars(resolved, role.vars, vars => role[part]?.(vars, view)),
         role.name,
       )
     } catch (error) {
@@ -142,7 +142,7 @@ export function validateRole(run: Run, host: string, role: AnyRole, mayBeFetched
   }
   try {
     listOf(
-      withDefinedVars(view.varsOf(role), vars => role.resources(vars, view)),
+      withDefinedVars(view.varsOf(role), role.vars, vars => role.resources(vars, view)),
       role.name,
     )
   } catch (error) {

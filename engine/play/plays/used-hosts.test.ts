@@ -357,3 +357,12 @@ it('only reads when it probes', () => {
   ])
     expect(probe.of === 'host' && whyNotReadOnly('sh -s', probe.script(probe.keys))).toBeUndefined()
 })
+
+it.each(['Debian-snmp', 'First.Last', 'ana@example.org', 'pc1$'])('manages the account %s', async name => {
+  await converge(
+    r.user({ name, home: '/srv/home', groups: [name, 'adm'], passwordHash: '*' }),
+    r.file({ path, content: '', owner: name }),
+    r.authorizedKeys({ user: name, keys: [] }),
+  )
+  expect(await sh('stat -c %U f')).toBe(name)
+})

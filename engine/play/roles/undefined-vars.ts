@@ -13,7 +13,40 @@ import { PlaybookError } from '../ending/playbook-error.ts'
 const tracer = 'undefinedtracer'
 
 /** Returns `evaluate(vars)`. Throws at the line that reads a missing variable into the text of a resource. */
-export function withDefinedVars<V extends object, T>(vars: V, evaluate: (vars: V) => T): T {
+export function withDefinedVars<V extends object, T>(vars: V, defaults: object, evaluate: (vars: V) => T): T {
+  try {
+    return traceUndefined(vars, evaluate)
+  } catch (error) {
+    throw findLostDefault(vars, defaults, evaluate) ?? error
+  }
+}
+
+/** A map of the inventory replaces the whole default. It is at fault if the role works with the keys that it lacks. */
+function findLostDefault<V extends object>(
+  vars: V,
+  defaults: object,
+  evaluate: (vars: V) => unknown,
+): Error | undefined {
+  let lost: PlaybookError | undefined
+  function restore(path: string): unknown {
+    const value = path.split('.').reduce<unknown>((map, key) => Object(map)[key], defaults)
+    const [name, key] = [path.slice(0, path.lastIndexOf('.')), path.slice(path.lastIndexOf('.') + 1)]
+    if (value !== undefined)
+      lost ??= new PlaybookError(
+        `the inventory sets ${name} without ${key}, and a map replaces the whole default`,
+        `Add ${key} to ${name} in the inventory, or merge the maps in the role: { ...defaults, ...vars.${name} }.`,
+      )
+    return value
+  }
+  try {
+    traceUndefined(observe(vars, '', restore), evaluate)
+    return lost
+  } catch {
+    return undefined
+  }
+}
+
+function traceUndefined<V extends object, T>(vars: V, evaluate: (vars: V) => T): T {
   const { result, texts } = textsWithUndefined(() => evaluate(vars))
   if (texts.length === 0) return result
 
@@ -40,7 +73,7 @@ export function withDefinedVars<V extends object, T>(vars: V, evaluate: (vars: V
 }
 
 /** Gives the value of a missing variable, by its path: `tls.port`. */
-type Substitute = (path: string, siblings: readonly string[]) => string | undefined
+type Substitute = (path: string, siblings: readonly string[]) => unknown
 
 function observe<V extends object>(vars: V, prefix: string, substitute: Substitute): V {
   return new Proxy(vars, {

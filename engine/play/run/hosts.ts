@@ -189,6 +189,7 @@ export class Hosts {
       onCommandStart: what => this.#run.inProgress?.trackCommand(host, what),
       writerOf: target => this.apiWriter(target, host),
       bundle,
+      isVerbose: this.#run.options.verbose,
       rebooted: () => this.refreshFacts(host),
     })
   }
