@@ -17,7 +17,17 @@ function shown(files: Readonly<Record<string, readonly string[]>>): readonly str
   for (const [name, lines] of Object.entries(files))
     for (const host of ['a', 'b'])
       emitResourceEnd(script, play, host, 'role', `file ${name}`, 'changed', {
-        changes: [{ attribute: 'content', before: null, after: 'x', text: patch(name, lines.map(line => line.replace('HOST', host))) }],
+        changes: [
+          {
+            attribute: 'content',
+            before: null,
+            after: 'x',
+            text: patch(
+              name,
+              lines.map(line => line.replace('HOST', host)),
+            ),
+          },
+        ],
       })
   const stream = new Sink(100)
   const reporter = prettyReporter({ stream, tty: false, diff: true, verbose: true })

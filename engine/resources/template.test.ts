@@ -2,12 +2,10 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { expect, expectTypeOf, test } from 'vitest'
-import { type RoleView, resolveVars } from '../play/roles/role.ts'
 import { type Eventual, Late } from '../resource/late.ts'
 import { redact } from '../shell/redact.ts'
 import { Secret } from '../shell/secret.ts'
 import { writeFolder } from '../testing/scratch.ts'
-import { resources } from './catalogue.ts'
 import { render, template, text } from './template.ts'
 
 test('variables are printed unescaped, and lines keep their ends', () => {
@@ -53,11 +51,6 @@ test.each([
   ['<%= JSON.stringify(it) %>', true],
 ])('%s depends on its secret: %s', (source, isSecret) => {
   expect(render(source, { relay: { password: new Secret('xy:hunter2') } }) instanceof Secret).toBe(isSecret)
-})
-
-test("a template takes the role's variables as they are", () => {
-  const vars = resolveVars({ vars: { port: 8080 } }, {}, {} as RoleView)
-  expect(resources.render('port <%= port %>', vars)).toBe('port 8080')
 })
 
 test('text has the type of its parts', () => {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { resources as r } from '../../resources/catalogue.ts'
+import { type RoleView, resolveVars } from './role.ts'
 import { withDefinedVars } from './undefined-vars.ts'
 
 type Vars = { readonly relay: { readonly host: string; readonly port?: number; readonly prot?: number } }
@@ -17,4 +18,9 @@ test.each<(vars: Vars) => string>([
 
 test('a key that the default lacks too is a mistake of the role', () => {
   expect(declare(({ relay }) => `${relay.prot}`)).toThrow('the role has no variable relay.prot')
+})
+
+test("a template takes the role's variables as they are", () => {
+  const vars = resolveVars({ vars: { port: 8080 } }, {}, {} as RoleView)
+  expect(r.render('port <%= port %>', vars)).toBe('port 8080')
 })
