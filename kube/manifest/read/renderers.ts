@@ -8,6 +8,7 @@ import { downloadFile } from '../../../engine/connection/download.ts'
 import { lastLines } from '../../../engine/connection/failures.ts'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import type { Failure } from '../../../engine/report/events.ts'
+import { fillFileAtomically } from '../../../engine/state/atomic.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
 import { tryTool } from '../../images/tool.ts'
 import { parseManifests } from './parse.ts'
@@ -81,7 +82,8 @@ export async function cacheFile(name: string, create: (scratch: string) => Promi
   await mkdir(dirname(path), { recursive: true, mode: 0o700 })
   const scratch = await mkdtemp(`${path}.partial-`)
   try {
-    await rename(await create(scratch), path)
+    const created = await create(scratch)
+    await fillFileAtomically(path, partial => rename(created, partial))
     return path
   } finally {
     await rm(scratch, { recursive: true, force: true })
