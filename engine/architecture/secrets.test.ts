@@ -12,8 +12,8 @@ it('has one list of the names of secret values', () => {
     'kube/manifest/passwords.ts': 'the rule for variables and options',
     'engine/archive/secret-files.ts': 'the rule for files',
     'lab/apps/read/secrets-and-configmaps.ts': 'lists values that are ordinary words, and no names',
-    'scripts/ansible/login.ts': "names Ansible's own variables for logins",
-    'scripts/ansible/variables.ts': 'is stricter: a doubtful variable is not imported',
+    'lab/commands/import-ansible/login.ts': "names Ansible's own variables for logins",
+    'lab/commands/import-ansible/variables.ts': 'is stricter: a doubtful variable is not imported',
   }
   expect(findBypasses(pattern, allowed)).toEqual([])
 })

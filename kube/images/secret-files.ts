@@ -24,7 +24,7 @@ import { contextSources, type Instruction, isWithin, readFrom } from './dockerfi
 
 /** What the entries of a lab's apps say about files. All paths are absolute. */
 export interface SecretRules {
-  /** The files of `secrets`. */
+  /** The files of `secrets`, and of kustomize's `secretGenerator`. */
   readonly secretFiles: readonly string[]
   /** Files and folders, of this machine or of an image, that may leave the lab. */
   readonly publicFiles: readonly string[]
@@ -41,11 +41,6 @@ const isDeclaredSecret = (path: string, { secretFiles }: SecretRules): boolean =
   statSync(path, { throwIfNoEntry: false })?.isFile() === true &&
   hasSecretContent(path, readSmallFile(path))
 
-/** A kubeconfig may have a token in place of a key. */
-const isPlainlySecret = (path: string, content: Buffer | undefined): boolean =>
-  isSecretFile(path, content) ||
-  (path.endsWith('/.kube/config') && !isInPackage(path) && hasSecretContent(path, content))
-
 /** The absolute paths of the secret files and `.git` folders among these files of a build context. */
 function findInContext(folder: string, files: readonly string[], rules: SecretRules): readonly string[] {
   const found = files.flatMap(file => {
@@ -54,7 +49,7 @@ function findInContext(folder: string, files: readonly string[], rules: SecretRu
     if (git) return join(folder, git)
     if (!lstatSync(path, { throwIfNoEntry: false })?.isFile()) return []
     if (isDeclaredSecret(path, rules)) return path
-    return !isInPackage(`/${file}`) && isPlainlySecret(`/${file}`, readSmallFile(path)) ? path : []
+    return !isInPackage(`/${file}`) && isSecretFile(`/${file}`, readSmallFile(path)) ? path : []
   })
   return [...new Set(found)]
 }
@@ -149,7 +144,7 @@ export async function assertNoSecretInLayers(
     if (originals.some(({ isAllowed }) => isAllowed)) return
     const small = content && content.length <= maxSecretBytes ? content : undefined
     // An example may have the same content as the file that was copied from it.
-    if ((originals.length > 0 && !isExample(path)) || isPlainlySecret(path, small)) paths.add(path)
+    if ((originals.length > 0 && !isExample(path)) || isSecretFile(path, small)) paths.add(path)
   }
   async function onEntry(entry: ReadEntry): Promise<void> {
     const path = join('/', entry.path)

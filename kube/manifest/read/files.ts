@@ -22,8 +22,9 @@ import {
   misnamedError,
   withoutSlips,
 } from '../../../engine/inventory/near-names.ts'
-import { decodeText, readAtMost } from '../../../engine/inventory/text-file.ts'
+import { decodeText, peekText, readAtMost } from '../../../engine/inventory/text-file.ts'
 import { builtInKinds } from '../../api/kinds.ts'
+import { stringsAt } from '../references.ts'
 import { type ReadFolder, searchFolder } from './folder-search.ts'
 import { parseManifests } from './parse.ts'
 import { limits, mergeParsed, type Note, type ParsedManifests, showPath, toParseFailure } from './parsed.ts'
@@ -295,6 +296,20 @@ export function findBases(folder: string): readonly string[] {
     }
   }
   return [...folders].slice(1)
+}
+
+/** The files that the kustomizations in or below a folder, and their bases, turn into Secrets. */
+export function listGeneratorSecrets(folder: string): readonly string[] {
+  const below = listFolder(folder, ignoredFolders).filter(({ type }) => type === 'kustomization')
+  return [folder, ...below.map(({ path }) => path)]
+    .flatMap(path => [path, ...findBases(path)])
+    .flatMap(path => {
+      const generators = parseDocument(peekText(findKustomizationFile(path) ?? '')).get('secretGenerator')
+      const sources = isSeq(generators)
+        ? stringsAt({ all: generators.toJSON() }, 'all.env', 'all.envs', 'all.files')
+        : []
+      return sources.map(source => resolve(path, source.replace(/^[^=]*=/, '')))
+    })
 }
 
 /** Leaves out the kustomizations that another one of the list builds on. */

@@ -1,8 +1,10 @@
-import { dirname, resolve } from 'node:path'
+import { basename, dirname, resolve } from 'node:path'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { expandHome } from '../../../engine/state/home.ts'
+import { isFolder } from '../../../kube/images/context.ts'
 import { assertNoSecretCopied, type SecretRules, secretRulesFact } from '../../../kube/images/secret-files.ts'
+import { kustomizationNames, listGeneratorSecrets } from '../../../kube/manifest/read/files.ts'
 import { allImages, images } from '../../../roles/images/role.ts'
 import { listSuppliedFiles } from '../../apps/read/secrets-and-configmaps.ts'
 import { isRestore } from '../storage/export-move.ts'
@@ -12,8 +14,13 @@ export function readSecretRules({ apps = {}, file }: Pick<Run['lab'], 'apps' | '
   const absolute = (path: string): string => resolve(dirname(file), expandHome(path))
   const entries = Object.values(apps)
   const supplied = entries.flatMap(({ secrets }) => listSuppliedFiles({ secrets }, absolute))
+  const folders = entries.flatMap(({ folder = [], manifests }) => manifests ?? folder).map(absolute)
+  const generated = folders
+    .map(path => (kustomizationNames.includes(basename(path)) ? dirname(path) : path))
+    .filter(isFolder)
+    .flatMap(listGeneratorSecrets)
   return {
-    secretFiles: supplied.filter(path => !path.endsWith('.age')),
+    secretFiles: [...supplied, ...generated].filter(path => !path.endsWith('.age')),
     publicFiles: entries.flatMap(({ publicFiles = [] }) => publicFiles.map(absolute)),
   }
 }
