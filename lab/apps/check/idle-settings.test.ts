@@ -1,6 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import type { AppEntry } from '../../../engine/inventory/app-entry.ts'
 import { apps } from '../../../engine/inventory/apps.ts'
+import { needs } from '../../../engine/testing/needs.ts'
 import { writeLabProject } from '../../testing/plan-project.ts'
 import { readApps } from '../read/app.ts'
 import { manifest, pod, writeProject } from '../testing/project.ts'
@@ -11,7 +12,13 @@ vi.setConfig({ testTimeout: 60_000 })
 const files = {
   'k8s/a.yaml': pod('ana/web:1', 'ana/web:2', 'redis:7').replace('name: main', 'name: main\n  namespace: own'),
   'web/Dockerfile': 'ARG BASE=scratch\nFROM $BASE\n',
-  'notes/a.txt': '',
+  'k8s/c.yaml': manifest('Pod', 'reader', {
+    metadata: { name: 'reader', namespace: 'own' },
+    spec: {
+      containers: [{ image: 'redis', envFrom: [{ secretRef: { name: 'db' } }, { configMapRef: { name: 'conf' } }] }],
+    },
+  }),
+  'notes/a.txt': 'A=b',
 }
 
 async function check(entry: AppEntry, more: Record<string, string> = {}): Promise<string> {
@@ -35,6 +42,8 @@ const idle: readonly (readonly [AppEntry, string])[] = [
     'sets MODE, for',
   ],
   [{ replace: { old: 'text/new', '10.0.0.2': 'keep' } }, 'has old,'],
+  [{ secrets: { bd: { envFile: ['notes/a.txt'], namespace: 'own' } } }, 'did you mean db?'],
+  [{ configMaps: { confg: { files: ['notes'], namespace: 'own' } } }, 'did you mean conf?'],
   [{ broker: 'hub' }, 'service/hub'],
   [{ ingress: 'nginx' }, 'no Ingress'],
   [{ loadRestrictor: 'LoadRestrictionsNone' }, 'no kustomization'],
@@ -65,9 +74,19 @@ test.each(idle)('%j is refused', async (entry, cause) => {
 test.each<AppEntry>([
   { omit: ['pod'], images: { 'ana/web': { context: 'web' } }, pull: ['redis'], replace: { redis: 'text/valkey' } },
   { images: { 'started-by-kubectl': { context: 'web' } }, broker: false, sync: ['./web/**/*.{css,js}'] },
-  { namespace: 'other' },
+  { namespace: 'other', secrets: { 'read-by-a-program': { files: ['notes'] } } },
 ])('%j has an effect, or is for omitted objects', async entry => {
   expect(await check(entry, { 'k8s/b.yaml': manifest('ConfigMap', 'b') })).toBe('')
+})
+
+test.runIf(needs('helm'))('a value that the chart never reads is refused', async () => {
+  const chart = {
+    'c/Chart.yaml': 'apiVersion: v2\nname: c\nversion: 1.0.0',
+    'c/values.yaml': 'replicas: 1\nport: 80',
+    'c/templates/a.yaml': `${pod('redis')}# {{ .Values.replicas }} {{ .Values.ports }}`,
+  }
+  const errors = await check({ chart: 'c', values: { replica: 2, port: 1, ports: [], global: {} } }, chart)
+  expect(errors.match(/did you mean .*/g)).toEqual(['did you mean replicas?'])
 })
 
 test('the plan refuses such a field, and a playbook that applies no manifests does not', async () => {

@@ -1,23 +1,26 @@
 /** A field of an app's entry that has no effect is an error: the lab would differ from what its inventory says. */
 
 import { existsSync } from 'node:fs'
-import { dirname, resolve } from 'node:path'
+import { dirname, isAbsolute, join, resolve } from 'node:path'
 import type { AppEntry } from '../../../engine/inventory/app-entry.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { expandHome } from '../../../engine/state/home.ts'
+import { peekText } from '../../../engine/state/text-file.ts'
 import { closest, didYouMean } from '../../../engine/suggest.ts'
 import { builtInKind } from '../../../kube/api/kinds.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import type { ImageBuild } from '../../../kube/images/context.ts'
 import { predefinedArg, readAssignments, readDockerfile, withoutPattern } from '../../../kube/images/dockerfile.ts'
 import { showPath } from '../../../kube/manifest/read/parsed.ts'
+import { listReferences } from '../../../kube/manifest/references.ts'
 import { splitKey } from '../../../kube/manifest/replacements.ts'
 import { imageUsesIn, keyFor, repositoryOf } from '../../../kube/systems/images.ts'
 import type { App } from '../read/app.ts'
+import { readDocuments } from '../read/declared-builds.ts'
 import { readDockerfileOf } from '../read/dockerfile.ts'
 import { isWellKnown } from '../read/dockerfile-matching.ts'
 import { arePlain } from '../read/manifest-search.ts'
-import { isInside } from '../read/project.ts'
+import { isInside, listProjectFiles } from '../read/project.ts'
 import { isOmittedBy, namesOf } from '../read/secrets-and-configmaps.ts'
 import type { Words } from './wording/table.ts'
 
@@ -47,12 +50,10 @@ export const effectChecks: Readonly<Record<keyof AppEntry, Check | string>> = {
   requires: 'an unknown name is refused when the apps are loaded',
   publish: 'a name that is not built is refused when the app is read',
   prebuild: 'its commands run, whatever uses their outputs',
-  secrets: 'each is created, and the plan names a Secret that pods lack',
-  configMaps: 'each is created, and the plan names a ConfigMap that pods lack',
   publicFiles: 'with a wrong path, the image is refused',
   release: needsChart('release'),
   repository: needsChart('repository'),
-  values: needsChart('values'),
+  values: app => [...needsChart('values')(app), ...checkValues(app)],
   valuesFiles: needsChart('valuesFiles'),
   version: ({ entry: { chart = '', repository } }) =>
     when(
@@ -100,6 +101,8 @@ export const effectChecks: Readonly<Record<keyof AppEntry, Check | string>> = {
       ),
     ),
   images: app => [...checkImageKeys(app), ...checkArgs(app)],
+  secrets: app => checkDataNames('Secret', Object.keys(app.entry.secrets ?? {}), app),
+  configMaps: app => checkDataNames('ConfigMap', Object.keys(app.entry.configMaps ?? {}), app),
   namespace: checkNamespace,
   sync: checkSync,
 }
@@ -160,6 +163,35 @@ export function listIdleArgs(build: ImageBuild): readonly string[] {
   const declarations = readDockerfile(dockerfile.text, build.dockerfile).filter(({ name }) => name === 'ARG')
   const declared = declarations.flatMap(readAssignments).map(([name]) => name)
   return Object.keys(build.args ?? {}).filter(name => !declared.includes(name) && !predefinedArg.test(name))
+}
+
+/** A program may read an object that no manifest refers to. It is a slip if they refer to one of nearly that name. */
+function checkDataNames(kind: string, names: readonly string[], { objects }: Facts): readonly Words[] {
+  const used = objects.flatMap(listReferences).flatMap(({ ref }) => (ref.kind === kind ? ref.name : []))
+  const unsupplied = used.filter(name => !names.includes(name))
+  return names.flatMap(name => {
+    const meant = used.includes(name) ? undefined : closest(name, unsupplied, 2)
+    return when(meant !== undefined, `No object refers to the ${kind} ${name}`, `Rename it; did you mean ${meant}?`)
+  })
+}
+
+/** A slip is a key that no file of the chart has, beside a similar default. A nested mapping may be copied as a whole. */
+function checkValues({ entry: { chart = '', values = {} } }: Facts): readonly Words[] {
+  const [defaults] = isAbsolute(chart) ? readDocuments(join(chart, 'values.yaml')) : []
+  const isMentioned = (key: string) =>
+    listProjectFiles(chart).some(file =>
+      peekText(file)
+        .split(/[^\w-]+/)
+        .includes(key),
+    )
+  return Object.keys(values).flatMap(key => {
+    const meant = closest(key, Object.keys(defaults ?? {}), 2)
+    return when(
+      meant !== undefined && !isMentioned(key),
+      `\`values\` sets ${key}, which the chart never reads`,
+      `Correct or remove it; did you mean ${meant}?`,
+    )
+  })
 }
 
 /** A chart may write the namespace anywhere, and the scope of a custom resource is not known here. */
