@@ -7,7 +7,7 @@ it('has one module that knows how names go wrong', () => {
     'kube/images/copy-targets.ts': "matches pip's requirements in a command",
     'lab/apps/read/dockerfile-matching.ts': "matches pip's requirements in a command",
     'providers/ec2/credentials-file.ts': 'names it, in the cause of an error of AWS',
-    'lab/commands/grade/submissions.ts': 'finds results by their content, under any name',
+    'course/commands/grade/submissions.ts': 'finds results by their content, under any name',
   }
   expect(findBypasses(/\\\.txt|'\.?txt'/, allowed)).toEqual([])
 })
@@ -20,8 +20,7 @@ it("looks up a project's files by name only where a near name is used or named",
     'kube/images/context-files.ts': '`checkBuild` warns of a misnamed ignore file',
     'kube/manifest/read/files.ts': 'has `findMisnamedSource`',
     'lab/apps/draft/compose/config.ts': '`init` reports `listMisnamedFiles`',
-    'lab/commands/grade/class/grader.ts': 'notes a file that it would not use under any name',
-    'lab/apps/read/builds.ts': 'calls `findMisnamed`',
+    'course/commands/grade/class/grader.ts': 'notes a file that it would not use under any name',
     'lab/inventory/default-inventory.ts': 'calls `findMisnamed`',
     'lab/commands/image/request.ts': 'calls `assertNotMisnamed`',
   }

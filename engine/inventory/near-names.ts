@@ -14,11 +14,12 @@ export const withoutSlips = (name: string): string =>
     .trim()
     .replace(/(\.txt|\.rtf|\.)+$/, '')
     .replace(/ ?\(\d+\)(?=\.|$)/, '')
-    .replace(/(\.ya?ml)+$/, '.yaml')
+    .replace(/(\.(ya?ml|ya?lm|ymal))+$/, '.yaml')
 
-/** Browsers and Finder drop a leading dot. */
-export const isNearly = (name: string, right: string): boolean =>
-  withoutSlips(name).replace(/^\./, '') === withoutSlips(right).replace(/^\./, '')
+/** Browsers and Finder drop a leading dot, and people mix up dashes and underscores. */
+const lettersOf = (name: string): string => withoutSlips(name).replace(/^\.|(?<=\w)[-_ ](?=\w)/g, '')
+
+export const isNearly = (name: string, right: string): boolean => lettersOf(name) === lettersOf(right)
 
 export interface Misnamed {
   readonly path: string

@@ -57,6 +57,7 @@ export async function readChart(source: ChartSource, progress?: Progress): Promi
     if (isLocal) withFileErrors(source.chart, statSync)
     else requirePinned(source)
     if (isLocal) assertNamedRight(source)
+    for (const file of source.valuesFiles ?? []) withFileErrors(file, statSync)
     const helm = { program: await findRenderer('helm', progress), scratch, progress }
     const chart = isLocal ? await addDependencies(helm, source.chart) : await pullChart(helm, source)
     const hint = 'Helm reads only the folder templates, in lower case, and the values must enable something in it.'

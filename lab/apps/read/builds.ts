@@ -160,7 +160,10 @@ export function checkBuild(
       ({ sources, line }): Warning => ({ kind: 'unmatched-copy', place: at(line), context: showPath(folder), sources }),
     )
   // Docker builds without such a file too, so a project that works may rely on that.
-  const misnamed = !listIgnoreFiles(folder, dockerfile).some(existsSync) && findMisnamed(folder, ['.dockerignore'])
+  const ignoreFiles = listIgnoreFiles(folder, dockerfile)
+  const [misnamed] = ignoreFiles.some(existsSync)
+    ? []
+    : ignoreFiles.flatMap(file => findMisnamed(dirname(file), [basename(file)]) ?? [])
   return misnamed ? [...unmatched, { kind: 'misnamed-file', ...misnamed }] : unmatched
 }
 

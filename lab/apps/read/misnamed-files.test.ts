@@ -16,6 +16,8 @@ const listNames = (files: Files) => listMisnamedFiles(writeProject(files)).map((
 test.each([
   'k8s/web.yaml.txt',
   'k8s/web.YAML',
+  'k8s/web.yalm',
+  'docker_compose.yml',
   'docker-compose.yml.txt',
   'Docker-Compose.yml',
   'compose.override.yaml.txt',
@@ -38,6 +40,7 @@ test.each([
   [{ 'k8s/a.yaml': pod('redis'), 'k8s/kustomization.yaml.txt': 'namespace: a' }, {}, 'not named kustomization.yaml'],
   [{ 'c/Chart.yml': 'name: a', 'c/templates/a.yaml': '' }, { chart: 'c' }, 'not named Chart.yaml'],
   [{ 'c/Chart.yaml': 'name: a', 'c/values.yml': '' }, { chart: 'c' }, 'not named values.yaml'],
+  [{ 'c/Chart.yaml': 'name: a', 'a.yml': '' }, { chart: 'c', valuesFiles: ['a.yaml'] }, 'a.yml is not read'],
   [{ 'a.yml': pod('redis') }, { manifests: ['a.yaml'] }, 'a.yml is not read'],
   [{ 'a.yaml': pod('redis'), '.env.txt': 'A=b' }, { secrets: { a: { envFile: ['.env'] } } }, '.env.txt is not read'],
   [{ 'a.yaml': pod('a'), 'Dockerfile.txt': emptyImage }, { images: { a: { context: '.' } } }, 'not named Dockerfile'],
