@@ -1,4 +1,5 @@
 /** Which variables, options and parts of a URL hold a secret value. engine/archive/secret-files.ts has the files. */
+import { maskUrls } from '../../engine/shell/redact.ts'
 
 /** `DB_PASS`, `PGPASSWORD`, `secretKeyBase`; but not `BYPASS_CACHE`, `PASSWORD_FILE`, or a key that can be issued again. */
 export function isPasswordKey(key: string): boolean {
@@ -59,8 +60,7 @@ const splitWords = (script: string): readonly string[] =>
 
 /** For a text such as a log, whose secrets are unknown: masks the passwords in URLs, and the values of secret options. */
 export const maskPasswordsIn = (text: string): string =>
-  text
-    .replace(/(:\/\/[^\s:/@"]*:)[^\s/"]+@/g, '$1***@')
+  maskUrls(text)
     .replace(/((?:password|pwd)=)[^\s;&"\\]+/gi, '$1***')
     .replace(/(--([\w.-]+)[= ])([^\s"\\\]-][^\s"\\\]]*)/g, (whole, option, name, value) =>
       isSecretName(name) && secretsOf(name, value).length > 0 ? `${option}***` : whole,

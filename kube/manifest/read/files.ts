@@ -117,7 +117,7 @@ const maxObjectBytes = 2 ** 20
 const noObjects = 'a file without Kubernetes objects'
 
 /** Of a large JSON file, this much of its start and its end is read. The keys of an object or a list are there. */
-const edgeBytes = 16 * 2 ** 10
+const edgeBytes = 4 * 2 ** 10
 
 /** Whether a file is data, by a part of it. NULs may be a manifest in another encoding, which must be reported. */
 function isLargeData(path: string): boolean {

@@ -30,7 +30,7 @@ function listOutside(folder: string, { deployments = [], valuesFiles = [], dataS
     // A build copies the links in its context as links.
     ...images.flatMap(({ context, dockerfile = 'Dockerfile' }) => [context, resolve(context, dockerfile)]),
   ]
-  const real = new Set(paths.map(path => (existsSync(path) ? realpathSync(path) : path)))
+  const real = new Set(paths.map(path => (existsSync(path) ? realpathSync.native(path) : path)))
   const outside = [...real].filter(
     path => isAbsolute(path) && ![folder, realpathSync(folder)].some(own => isInside(path, own)),
   )
