@@ -64,6 +64,13 @@ export interface Declared extends ParsedObject, Pick<Document, 'services'> {
   desired(clusterIps?: ClusterIps): AnyObject | Late<unknown>
 }
 
+/** The node that has the files of a workload's hostPath. */
+export interface FileNode {
+  readonly node: string
+  /** It has no room for the extra pod of a rolling update. */
+  readonly isFull?: boolean
+}
+
 /** Kinds that several apps may declare, if the copies are identical. */
 const shareable = ['Namespace', 'CustomResourceDefinition']
 
@@ -73,8 +80,8 @@ export class Catalog {
   readonly lab: string
   /** As given by `--inventory`, for the commands in advice. */
   readonly inventory: string | undefined
-  /** Undefined unless this run has looked for the files; workloads then keep the nodes that they have. */
-  readonly fileNodes: Readonly<Record<string, string>> | undefined
+  /** By the key of a workload. Undefined unless this run has looked for the files; workloads then keep their nodes. */
+  readonly fileNodes: Readonly<Record<string, FileNode>> | undefined
   readonly bundles: readonly Bundle[]
   readonly objects: readonly Declared[]
   readonly mistakes: Failure[]

@@ -63,18 +63,19 @@ export async function readDesired(
     raised || !live
       ? { object: raised ?? object, formerAutoscalers: [] }
       : await resolveReplicas(reader, catalog, object, live)
-  const node = catalog.fileNodes ? catalog.fileNodes[keyOf(declared.ref)] : fileNodeOf(live)
-  const replacement = withSafeStrategy(withFileNode(scaled.object, node))
+  const found = catalog.fileNodes?.[keyOf(declared.ref)]
+  const pinned = withFileNode(scaled.object, catalog.fileNodes ? found?.node : fileNodeOf(live))
+  const replacement = withSafeStrategy(pinned, found?.isFull)
   const rivals = live ? scaled.formerAutoscalers : await findFormerServers(reader, catalog, object)
   return [live, { object: staysPut(live) ? scaled.object : replacement, replacement, rivals }]
 }
 
 /**
  * A rolling update starts the new pod while the old one is still there, even with `maxSurge: 0`. Two database servers
- * would then use the same files, and two pods that are tied to one node would need the same host port.
+ * would then use the same files, and two pods that are tied to one node would need the same host port or memory.
  */
-function withSafeStrategy(object: AnyObject): AnyObject {
-  const isExclusive = runsDatabase(object) || (fileNodeOf(object) !== undefined && usesHostPort(object))
+function withSafeStrategy(object: AnyObject, isNodeFull = false): AnyObject {
+  const isExclusive = runsDatabase(object) || (fileNodeOf(object) !== undefined && (isNodeFull || usesHostPort(object)))
   return kindOf(object) === 'Deployment' && isExclusive
     ? withField(object, ['spec', 'strategy'], { type: 'Recreate' })
     : object

@@ -11,8 +11,7 @@ import { fieldAt } from './read/parsed.ts'
 import { podSpecOf, podTemplatePath, referencesOf, stringsAt, valuesAt } from './references.ts'
 import { hostnameLabel, mappingAt } from './selectors.ts'
 
-/** The names of nodes, by the keys of workloads. */
-export const fileNodesFact = defineFact<Readonly<Record<string, string>>>('nodes with files')
+export const fileNodesFact = defineFact<NonNullable<Catalog['fileNodes']>>('nodes with files')
 
 /** On a workload and its pods: the node that the lab, and not the manifest, has put into their node selector. */
 const fileNodeAnnotation = 'andamio.dev/files-on'
@@ -38,6 +37,7 @@ export function hasOwnPlacement(workload: AnyObject): boolean {
     kindOf(workload) === 'DaemonSet' ||
     Object.keys(mappingAt(pod, 'nodeSelector')).some(label => !platformLabel.test(label)) ||
     ['nodeName', `affinity.podAffinity.${required}`, `affinity.podAntiAffinity.${required}`].some(has) ||
+    stringsAt(pod, 'topologySpreadConstraints.whenUnsatisfiable').includes('DoNotSchedule') ||
     Object.keys(mappingAt(pod, 'affinity.nodeAffinity')).length > 0 ||
     (isSpread && Number(fieldAt(workload, ['spec', 'replicas'])) > 1)
   )

@@ -100,7 +100,7 @@ const shortages = [
 type Lab = Pick<LabHosts, 'provider' | 'hosts'>
 
 /** A kubelet in a container offers its memory limit, but the CPUs of the whole machine. */
-const planNodesAt = (provider: Lab['provider'], hosts: readonly InventoryHost[]): readonly SizedNode[] =>
+export const planNodesAt = (provider: Lab['provider'], hosts: readonly InventoryHost[]): readonly SizedNode[] =>
   planNodes(hosts).map(node =>
     provider === 'docker' ? { ...node, free: { ...node.free, cpu: Number.POSITIVE_INFINITY } } : node,
   )

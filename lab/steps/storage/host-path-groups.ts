@@ -6,7 +6,7 @@ import type { Catalog, Declared } from '../../../kube/manifest/catalog.ts'
 import { databaseMountsOf } from '../../../kube/manifest/databases.ts'
 import { type Mount, mountsOf } from '../../../kube/manifest/mounts.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
-import { claimFields, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
+import { claimFields, podSpecOf, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { isDataFolder } from '../../../kube/nodes/data.ts'
 import { replicasOf } from '../../apps/check/scheduling.ts'
 import { claimNameOf, fitsClaim } from '../../apps/check/volumes.ts'
@@ -59,7 +59,7 @@ function describeMember(declared: Declared, bound: ReadonlyMap<string, AnyObject
   const foldersOf = (mounts: readonly Mount[]): readonly string[] => [
     ...new Set(mounts.flatMap(mount => ordinals.flatMap(ordinal => folderOf(mount, ordinal)))),
   ]
-  const sockets = valuesAt(object, 'spec.template.spec.volumes.hostPath')
+  const sockets = valuesAt(podSpecOf(object), 'volumes.hostPath')
     .filter(source => /Socket|Device/.test(stringsAt(source, 'type').join()))
     .flatMap(source => stringsAt(source, 'path'))
   const mounts = mountsOf(object).filter(({ store }) => !sockets.includes(store.name))

@@ -14,6 +14,7 @@ import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { podSpecOf } from '../../../kube/manifest/references.ts'
 import { hostnameLabel } from '../../../kube/manifest/selectors.ts'
 import {
+  autoscaler,
   claim,
   claimSpec,
   deployment,
@@ -21,6 +22,7 @@ import {
   job,
   labelledBy,
   objectOf,
+  podSpec,
   type Workload,
   withMetadata,
   workload,
@@ -47,7 +49,13 @@ async function plan(objects: readonly AnyObject[], { files = [], live = [], stop
   const vars = { manifests: { folders: [] } }
   const notices: string[] = []
   const run = createRun({
-    lab: { ...hosts, apps: { shop: {} }, vars },
+    lab: {
+      ...hosts,
+      hosts: hosts.hosts.map(host => ({ ...host, size: { memory: '2G', cpus: 2 } })),
+      provider: 'local',
+      apps: { shop: {} },
+      vars,
+    },
     provider: strictProvider({}),
     known: { [systemsFact]: [app] },
     emit: event => void (event.type === 'notice' && notices.push(`${event.level}: ${event.text}`)),
@@ -88,6 +96,7 @@ const web = deployment('web', mounting(at('/data')))
 const webWith = (parts: Workload) => deployment('web', mounting(at('/data'), parts))
 const viewer = deployment('viewer', mounting(at('/data/photos'), {}, { readOnly: true }))
 const postgres = { container: { image: 'postgres:17' } }
+const large = { resources: { requests: { memory: '1200Mi' } } }
 const spread = { affinity: { podAntiAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 1 }] } } }
 const onWorker3 = {
   nodeAffinity: {
@@ -145,6 +154,7 @@ test.each<[string, readonly AnyObject[], Lab, readonly (string | undefined)[]]>(
   ],
   ['a placed writer decides', [webWith({ pod: { nodeName: 'worker2' } }), viewer], {}, [undefined, 'worker2']],
   ['a DaemonSet stays as it is', [workload('DaemonSet', 'agent', mounting(at('/data')))], {}, [undefined]],
+  ['so do those of an autoscaler', [webWith({ pod: spread }), autoscaler('web', 1)], {}, [undefined]],
   ['so do replicas that ask to be spread', [webWith({ spec: { replicas: 2 }, pod: spread })], {}, [undefined]],
   [
     "a chart's defaults are no placement",
@@ -155,7 +165,7 @@ test.each<[string, readonly AnyObject[], Lab, readonly (string | undefined)[]]>(
   ["the node's logs are no data", [deployment('web', mounting(at('/var/log')))], {}, [undefined]],
   [
     'a socket is none either',
-    [deployment('web', mounting({ hostPath: { path: '/data/s', type: 'Socket' } }))],
+    [objectOf('v1', 'Pod', 'a', { spec: podSpec(mounting({ hostPath: { path: '/data/s', type: 'Socket' } })) })],
     {},
     [undefined],
   ],
@@ -177,6 +187,7 @@ test.each<[string, readonly AnyObject[], Lab, readonly (string | undefined)[]]>(
 test.each<[string, readonly AnyObject[], Lab]>([
   ['the files are on worker1, worker3', [web], { live: [web], files: ['worker1/data/a', 'worker3/data/b'] }],
   ['worker2 may have the files', [web], { live: [web], stopped: 'worker2' }],
+  ['no node has room', [webWith({ spec: { replicas: 3 }, container: large })], {}],
   ['several database servers', [webWith({ ...postgres, spec: { replicas: 2 } })], {}],
 ])('pods stay as they are, with a warning, if %s', async (cause, objects, lab) => {
   expect(await plan(objects, lab)).toMatchObject({ nodes: [undefined], notices: [expect.stringContaining(cause)] })
@@ -227,6 +238,8 @@ describe('the rollout of a Deployment', () => {
     ["an own image at MySQL's folder", database({}, { mountPath: '/var/lib/mysql' }), true],
     ["an own image at Redis's port", database({ container: { ports: [{ containerPort: 6379 }] } }), true],
     ['a host port on one node', webWith({ container: { ports: [{ containerPort: 80, hostPort: 80 }] } }), true],
+    ['a node without room for a second pod', webWith({ container: large }), true],
+    ['a hostPath alone', web, false],
     ['a database without stored files', database(postgres, {}, { emptyDir: {} }), false],
     ['a database that only reads a claim', database(postgres, { readOnly: true }), false],
     ["a database's client", database(image('ana/node-mysql-app')), false],

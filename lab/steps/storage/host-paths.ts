@@ -10,7 +10,7 @@ import { cluster } from '../../../kube/api/cluster.ts'
 import { ApiUnreachable } from '../../../kube/api/errors.ts'
 import { type AnyObject, keyOf, type Pod, showRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
-import type { Declared } from '../../../kube/manifest/catalog.ts'
+import type { Catalog, Declared, FileNode } from '../../../kube/manifest/catalog.ts'
 import {
   fileNodeOf,
   fileNodesFact,
@@ -18,13 +18,22 @@ import {
   mayUseHostPath,
   staysPut,
 } from '../../../kube/manifest/file-nodes.ts'
+import { withField } from '../../../kube/manifest/normalize.ts'
+import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { valuesAt } from '../../../kube/manifest/references.ts'
 import { hostnameLabel } from '../../../kube/manifest/selectors.ts'
 import { showWorkload, volumeKind } from '../../../kube/nodes/data.ts'
 import { selectedApp } from '../../../kube/systems/system.ts'
 import { labObjects } from '../../../roles/manifests/role.ts'
-import { planNodes } from '../../apps/check/resource-requests.ts'
-import { matchesTerms, type PlannedNode, readNodes, selectNodes } from '../../apps/check/scheduling.ts'
+import { fitsOnNodes, planNodesAt } from '../../apps/check/resource-requests.ts'
+import {
+  findUnplaced,
+  listDemands,
+  matchesTerms,
+  readNodes,
+  type SizedNode,
+  selectNodes,
+} from '../../apps/check/scheduling.ts'
 import { groupByHostPath, type Member } from './host-path-groups.ts'
 
 /** Publishes the nodes, which the play of the manifests puts into node selectors. */
@@ -58,14 +67,18 @@ async function publishFileNodes(run: Run): Promise<void> {
   ])
   const liveObjects = new Map(workloads.map((declared, index) => [declared, live[index]]))
   const survey = new Survey(run, reader, liveObjects)
-  const fileNodes: Record<string, string> = {}
+  const fileNodes: Record<string, FileNode> = {}
   for (const group of groupByHostPath(catalog, workloads, volumes)) {
-    const movable = group.map(({ declared }) => declared).filter(({ object }) => !hasOwnPlacement(object))
+    const movable = group.map(({ declared }) => declared).filter(one => !hasOwnPlacement(atFullScale(one, catalog)))
     if (movable.length === 0) continue
-    const choice = await survey.chooseNode(group, movable, Object.values(fileNodes))
+    const choice = await survey.chooseNode(
+      group,
+      movable,
+      Object.values(fileNodes).map(({ node }) => node),
+    )
     for (const declared of movable) {
       const node = choice.node ?? survey.pinOf(declared)
-      if (node) fileNodes[keyOf(declared.ref)] = node
+      if (node) fileNodes[keyOf(declared.ref)] = { node, isFull: survey.isFull(node, movable) }
     }
     const shown = movable.filter(({ bundle }) => (selectedApp(view) ?? bundle.name) === bundle.name)
     const unpinned = shown.filter(declared => !survey.pinOf(declared) && !staysPut(liveObjects.get(declared)))
@@ -73,6 +86,15 @@ async function publishFileNodes(run: Run): Promise<void> {
   }
   if (Object.keys(fileNodes).length > 0 || live.some(fileNodeOf)) run.facts.set(fileNodesFact, fileNodes)
 }
+
+function atFullScale({ object, ref }: Declared, catalog: Catalog): AnyObject {
+  const most = fieldAt(catalog.autoscalerOf(ref), ['spec', 'maxReplicas'])
+  return most === undefined ? object : withField(object, ['spec', 'replicas'], most)
+}
+
+const resources = ['memory', 'cpu'] as const
+
+const demandsOf = (workloads: readonly Declared[]) => listDemands(workloads.map(({ object }) => object))
 
 /** Without a node, the pods stay as they are. */
 interface Choice {
@@ -85,18 +107,26 @@ class Survey {
   readonly #run: Run
   readonly #reader: ClusterReader | undefined
   readonly #live: ReadonlyMap<Declared, AnyObject | undefined>
-  readonly #nodes: readonly PlannedNode[]
+  readonly #nodes: readonly SizedNode[]
 
   constructor(run: Run, reader: ClusterReader | undefined, live: ReadonlyMap<Declared, AnyObject | undefined>) {
     this.#run = run
     this.#reader = reader
     this.#live = live
-    this.#nodes = planNodes(run.lab.hosts)
+    this.#nodes = planNodesAt(run.lab.provider, run.lab.hosts)
   }
 
   /** The node of an earlier run, unless it has left the inventory. */
   pinOf(declared: Declared): string | undefined {
     return this.#nodes.find(({ name }) => name === fileNodeOf(this.#live.get(declared)))?.name
+  }
+
+  isFull(node: string, workloads: readonly Declared[]): boolean {
+    return !fitsOnNodes(
+      demandsOf(workloads),
+      this.#nodes.filter(({ name }) => name === node),
+      resources,
+    )
   }
 
   /** `taken` has the nodes of the groups before this one. */
@@ -114,8 +144,12 @@ class Survey {
     if (!('nodes' in files)) return files
     const places = [...new Set([...pins, ...group.flatMap(member => this.#tiesOf(member)), ...files.nodes])].sort()
     if (places.length > 1) return { obstacle: `the files are on ${places.join(', ')}` }
-    const [node = await this.#chooseEmptyNode(movable, candidates, taken)] = places
-    return candidates.includes(node) ? { node } : { obstacle: `the files are on ${node}, which is tainted` }
+    const roomy = eligible
+      .filter(node => findUnplaced(demandsOf(movable), [node], resources, 'any').length === 0)
+      .map(({ name }) => name)
+    const [node = await this.#chooseEmptyNode(movable, roomy, taken)] = places
+    if (roomy.includes(node)) return { node }
+    return { obstacle: node ? `${node} has the files, but cannot take all pods` : 'no node has room for all pods' }
   }
 
   /** The nodes to which the manifest or a volume ties the member. */

@@ -27,7 +27,7 @@ const inDefault = (object: AnyObject): AnyObject => withMetadata(object, { names
 
 const withFilesOn = (node: string, object: AnyObject): Lab => ({
   ...shop(object),
-  known: { [fileNodesFact]: { [keyOf(refOf(inDefault(object)))]: node } },
+  known: { [fileNodesFact]: { [keyOf(refOf(inDefault(object)))]: { node } } },
 })
 
 async function listNodesOfPods({ api }: Cluster): Promise<readonly (string | undefined)[]> {

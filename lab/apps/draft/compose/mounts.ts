@@ -157,7 +157,7 @@ function convertBind(mount: Mount, scope: ServiceContext): MountResult | typeof 
   const hasWriter = Object.values(scope.project.services).some(service =>
     service.volumes?.some(other => other.source === source && isWritten(other, { ...scope, service })),
   )
-  if (hasWriter) return convertWritten(mount, scope)
+  if (hasWriter && !isOwnSource(mount, scope)) return convertWritten(mount, scope)
   if (!isInside(source, scope.root)) return `${source} is outside of the project`
   if (isFileMount(mount)) {
     const isNewData = !read_only && (sqliteFile.test(source) || source.endsWith('.log'))
@@ -188,14 +188,21 @@ const isOnlyRead = ({ read_only = false, target }: Mount): boolean => read_only 
 
 /** Whether a container may write to a bind mount. All may, except the settings of servers and a build's own source. */
 function isWritten(mount: Mount, scope: ServiceContext): boolean {
-  const { type, source = '', target } = mount
+  const { type, source = '' } = mount
   if (type !== 'bind' || isOnlyRead(mount)) return false
   if (isFileMount(mount)) return existsSync(source) && isInside(source, scope.root) && isDataFile(mount, scope)
-  if (dataFolder.test(target) || /^(data|files|uploads?|storage|media)$/i.test(basename(source))) return true
+  if (!isInside(source, scope.root)) return isData(mount) || (isDataFolder(source) && !scope.service.build)
+  return !isOwnSource(mount, scope)
+}
+
+const isData = ({ source = '', target }: Mount): boolean =>
+  dataFolder.test(target) || /^(data|files|uploads?|storage|media)$/i.test(basename(source))
+
+function isOwnSource(mount: Mount, scope: ServiceContext): boolean {
+  const { source = '' } = mount
   const context = scope.service.build?.context
-  if (!isInside(source, scope.root)) return isDataFolder(source) && context === undefined
   const isOfBuild = isSourceMount(mount, scope) || (context !== undefined && isInside(source, context))
-  return !(isOfBuild && hasProgram(source))
+  return isOfBuild && !isData(mount) && hasProgram(source)
 }
 
 const isDataFile = ({ source = '', target }: Mount, scope: ServiceContext): boolean =>
