@@ -23,7 +23,7 @@ const commit = currentCommit()
 const volumes = ['/var/lib/containerd', '/var/lib/docker-registry', '/mnt/nfs-share']
 const { hosts, sshConfig, folder, remove } = await startNativeHosts(['cp', 'nfs', 'node'], { volumes })
 const [cp, nfs, node] = hosts as readonly [NativeHost, NativeHost, NativeHost]
-const inventory = join(folder, 'lab.yaml')
+const inventory = join(folder, 'images.yaml')
 const homes = { XDG_STATE_HOME: join(folder, 'operator'), XDG_CONFIG_HOME: join(folder, 'config') }
 
 async function andamio(command: string, ...args: readonly string[]): Promise<Sample> {
@@ -65,6 +65,8 @@ async function measureImageLoad(): Promise<ScenarioResult> {
   const { push: installRegistry } = await makeOperator(folder, lab)
   assert.equal((await installRegistry({ images: { names: [] } })).exit, 0)
   await writeFile(inventory, JSON.stringify({ lab: 'e2e-builder', provider: 'static', source: 'upstream', ...lab }))
+  // A cluster that does not answer.
+  await node.sh('echo {} >/etc/kubernetes/admin.conf')
   const access = await registryAccess(join(homes.XDG_STATE_HOME, 'andamio/e2e-builder'))
   assert(access, 'the registry has an identity')
   const header = `[header]\nAuthorization = "${basicAuthorization(pullLogin(access.password))}"`
