@@ -2,7 +2,8 @@ import { existsSync } from 'node:fs'
 import { mkdir, symlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { beforeAll, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
+import { programsFolder } from '../../engine/inventory/called-as.mjs'
 import { runForText, type TextResult } from '../../engine/process/testing/children.ts'
 import type { ResourceEnd, RunEnd } from '../../engine/report/events.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
@@ -11,18 +12,16 @@ import { writeGuideProject } from '../testing/guide-project.ts'
 
 const project = useSharedFolder()
 const { commands } = await writeGuideProject(project)
-beforeAll(async () => {
-  await mkdir(join(project, 'node_modules'))
-  await symlink(fileURLToPath(new URL('../..', import.meta.url)), join(project, 'node_modules/andamio'))
-})
+const checkout = fileURLToPath(new URL('../..', import.meta.url))
 
 /** Runs a command of the guide on a machine without labs. */
 function run(command: string): Promise<TextResult> {
-  const env = { ...process.env, XDG_STATE_HOME: join(project, 'state'), XDG_CONFIG_HOME: join(project, 'config') }
+  const PATH = `${programsFolder}:${process.env.PATH}`
+  const env = { ...process.env, PATH, XDG_STATE_HOME: join(project, 'state'), XDG_CONFIG_HOME: join(project, 'config') }
   return runForText('sh', ['-c', command], { cwd: project, env })
 }
 
-it('its playbook and role plan the resources that it describes', async () => {
+it('its playbook and role plan the resources that it describes, without a node_modules', async () => {
   const [check = '', up = ''] = commands
   expect(check).toBe(`${up} --check`)
   const { stdout, stderr } = await run(`${check} --json`)
@@ -40,6 +39,8 @@ it('its playbook and role plan the resources that it describes', async () => {
 })
 
 it('the help and errors of its playbook name the command that runs it', async () => {
+  await mkdir(join(project, 'node_modules'))
+  await symlink(checkout, join(project, 'node_modules/andamio'))
   const { stdout } = await run('node site.mjs --help')
   expect(stdout).toMatch(/^Usage: node site\.mjs \[options\]/)
   const { exit, stderr } = await run('node site.mjs --inventroy site.yaml')

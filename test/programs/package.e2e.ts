@@ -1,21 +1,24 @@
 /**
- * andamio as an npm package: packed, installed into empty projects from the archive and from git, and compared with
- * this checkout. With `--lab`, a real lab is built from the archive, which needs root and a built mirror.
+ * andamio as an npm package: packed, installed globally and into empty projects, and compared with this checkout. It
+ * needs root. With `--lab`, a real lab is built from the archive, which needs a built mirror.
  * `npm run e2e -- package [--lab]`. The package from git contains the last commit.
  */
 
 import assert from 'node:assert'
+import { readFileSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { beforeAll, expect, test } from 'vitest'
+import { beforeAll, describe, expect, test } from 'vitest'
 import { runForText, type TextResult } from '../../engine/process/testing/children.ts'
 import type { Change, Event, ResourceEnd } from '../../engine/report/events.ts'
+import { sh } from '../../engine/shell/sh.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { writeGuideProject } from '../../lab/testing/guide-project.ts'
 import { listReleasesWith } from '../../lab/testing/releases.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
 import { leftovers } from '../support/local-lab.ts'
 import { figure, say } from '../support/log.ts'
+import { useOrdinaryUser } from '../support/ordinary-user.ts'
 import { project } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
@@ -238,6 +241,49 @@ step('it starts as fast as the checkout, from one bundle', async () => {
     after.filter(path => !before.includes(path)),
     'files that later runs add to the cache',
   ).toEqual([])
+})
+
+describe('installed once by an ordinary user', () => {
+  const user = useOrdinaryUser([])
+  const type = (script: string) =>
+    user.sh(sh`mkdir -p ~/work; cd ~/work; PATH=~/.local/bin:$PATH bash -ec ${script} 2>&1`)
+  const { version } = JSON.parse(readFileSync(join(project, 'package.json'), 'utf8'))
+  let install: (source: string) => Promise<string>
+
+  step("the manual's command works from the checkout, and names the line for the PATH", async () => {
+    const manual = await readFile(join(project, 'docs/guides/package.md'), 'utf8')
+    const [command = ''] = /^npm install --global .*/m.exec(manual) ?? []
+    const registry = (await succeeds(project, ['npm', 'config', 'get', 'registry'])).trim()
+    await user.sh(sh`printf 'registry=%s\nprefer-offline=true\n' ${registry} >~/.npmrc`)
+    install = source => user.sh(sh`bash -c ${command.replace('../andamio', sh`${source}`)} 2>&1`)
+    const output = await install('../andamio')
+    expect(output).toContain(`  export PATH="$HOME/.local/bin:$PATH"\n${version}`)
+    expect(await type('andamio --version')).toBe(version)
+  })
+
+  step('a new role is planned and type-checked in a folder without node_modules', async () => {
+    expect(await type('andamio new role web')).toContain('\n  andamio test roles/web')
+    const inventory = 'lab: once\nprovider: local\nhosts: { a: { memory: 1G, cpus: 1 } }\nroles: [./roles/web]'
+    const plan = await type(sh`echo ${inventory} >andamio.yaml; andamio up --check --verbose || [ $? = 3 ]`)
+    expect(plan).toContain('/etc/web-example.conf')
+    expect(plan).not.toContain('npx')
+    expect(await type('ls -A')).toBe('andamio.yaml\nroles')
+    const role = join(user.home, 'work/roles/web')
+    const compiler = [join(project, 'node_modules/.bin/tsc'), '--project', 'jsconfig.json']
+    await succeeds(role, compiler)
+    await type('sed -i s/running:/runing:/ roles/web/role.mjs')
+    expect((await run(role, compiler)).stdout).toContain("Did you mean to write 'running'?")
+  })
+
+  step('the same command installs an archive and a git URL', async () => {
+    await succeeds(user.home, ['sh', '-ec', sh`cp ${archive} .; git clone -q --bare ${project} andamio.git`])
+    await succeeds(user.home, ['chown', '-R', String(user.uid), 'andamio.git'])
+    for (const source of [join(user.home, 'andamio.tgz'), `git+file://${user.home}/andamio.git`]) {
+      await type('npm uninstall --global --prefix ~/.local andamio; test ! -e ~/.local/bin/andamio')
+      await install(source)
+      expect(await type('andamio up --help'), source).toContain('Usage: andamio up')
+    }
+  })
 })
 
 if (process.argv.includes('--lab')) testLab(installed)

@@ -3,7 +3,7 @@ import { writeSync } from 'node:fs'
 /** @type {import('../command.ts').Command} */
 export default {
   // If this help is evaluated by mistake, the first parenthesis stops the shell.
-  details: 'Type (in bash or zsh) `eval "$(npx andamio env)"`.',
+  details: 'Type (in bash or zsh) `eval "$(andamio env)"`, with npx unless andamio is on your PATH.',
   uses: ['inventory'],
   extraOptions: [
     { flags: '-u, --unset', help: 'undo it' },

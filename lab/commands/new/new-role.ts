@@ -1,6 +1,9 @@
 import { existsSync, readFileSync } from 'node:fs'
+import { relative } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { type ExitCode, exitCode, usageError } from '../../../engine/errors.ts'
 import { calledAs } from '../../../engine/inventory/called-as.mjs'
+import { findProjectInstallation } from '../../../engine/process/installation.mjs'
 import { createFiles } from '../../../engine/state/atomic.ts'
 import { builtInNames } from '../../inventory/own-roles.ts'
 
@@ -20,7 +23,10 @@ export function writeRole(name: string): ExitCode {
     throw usageError({ message: `${folder} exists already`, next: 'Choose another name, or remove it.' })
   const sourceOf = (file: string) => readFileSync(new URL(`role/${file}.in`, import.meta.url), 'utf8')
   const files = ['role.mjs', 'example.service']
-  createFiles(files.map(file => [`${folder}/${file}`, sourceOf(file).replaceAll('NAME', name)]))
+  createFiles([
+    ...files.map(file => [`${folder}/${file}`, sourceOf(file).replaceAll('NAME', name)] as const),
+    ...(findProjectInstallation(process.cwd()) ? [] : [[`${folder}/jsconfig.json`, editorSettings(folder)] as const]),
+  ])
   process.stdout.write(`Wrote ${folder}/role.mjs and ${folder}/example.service.
 
 Try it on a scratch host:
@@ -30,4 +36,11 @@ To have \`up\` apply it, add to your inventory:
     - { role: ./${folder}, on: all }
 `)
   return exitCode.done
+}
+
+/** Without a node_modules, an editor finds andamio's types only by their path. */
+function editorSettings(folder: string): string {
+  const types = relative(folder, fileURLToPath(new URL('../../../playbooks/lib/index.d.mts', import.meta.url)))
+  const compilerOptions = { module: 'nodenext', target: 'esnext', paths: { andamio: [types] } }
+  return `${JSON.stringify({ compilerOptions }, null, 2)}\n`
 }
