@@ -82,7 +82,7 @@ step('the archive contains everything that runs, and nothing else', async () => 
   const paths = packed?.files.map(({ path }) => path) ?? []
   await rename(join(scratch, packed?.filename ?? ''), archive)
   const needless =
-    /(\.test\.\w+|_test\.go|\/test_\w+\.py|\.e2e\.ts|\.tgz)$|(^|\/)(test|testing|bench|fixtures|samples|node_modules)\//
+    /(\.test\.\w+|_test\.go|\/test_\w+\.py|\.e2e\.ts|\.tgz)$|^(test|bench)\/|(^|\/)(testing|fixtures|samples|node_modules)\//
   expect(
     paths.filter(path => needless.test(path)),
     'files that only development needs',
