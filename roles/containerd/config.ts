@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs'
 import { parse, stringify, TomlError, type TomlTable, type TomlValue } from 'smol-toml'
 import { AndamioError } from '../../engine/errors.ts'
 import { template } from '../../engine/resources/template.ts'
+import { sh } from '../../engine/shell/sh.ts'
 import { compatibility, images, minorOf } from '../../kube/versions.ts'
 import { certsFolder } from './registries.ts'
 
@@ -31,8 +32,12 @@ export function containerdConfig(version: string, given = ''): string {
   const { version: _, ...settings } = parseToml(given)
   if (Object.keys(settings).length === 0) return ours
   refuseFixedSettings(settings)
-  const heading = `# Schema ${schema}, of containerd ${version}, with the inventory's containerd.config.`
-  return `${heading}\n${stringify(merge(parseToml(ours), settings), { numbersAsFloat: true })}`
+  // Schema 4 has plugins for these tables. containerd translates them in a file of schema 3, and otherwise ignores them.
+  const hasServerTables = ['grpc', 'ttrpc', 'metrics', 'debug'].some(table => table in settings)
+  const written = hasServerTables ? Math.min(schema, 3) : schema
+  const merged = merge(parseToml(ours), { ...settings, version: BigInt(written) })
+  const heading = `# Schema ${written}, of containerd ${version}, with the inventory's containerd.config.`
+  return `${heading}\n${stringify(merged, { numbersAsFloat: true })}`
 }
 
 /** Integers become BigInts, so that `1` and `1.0` keep their types. */
@@ -87,5 +92,11 @@ function refuseFixedSettings(settings: TomlTable): void {
   }
 }
 
-/** Shell script that fails unless containerd starts with `$file`, and uses all of it. */
-export const trialScript = (): string => readFileSync(new URL('./trial.sh', import.meta.url), 'utf8')
+/** Shell script that fails unless containerd starts with `$file`, which has this text, and uses all of it. */
+export function trialScript(config: string): string {
+  const plugins = ['io.containerd.grpc.v1.cri', ...Object.keys(parseToml(config).plugins ?? {})]
+  return `${sh`plugins=${plugins.join(' ')}`}\n${readFileSync(new URL('./trial.sh', import.meta.url), 'utf8')}`
+}
+
+/** The schema in which a configuration is written. */
+export const schemaIn = (config: string): number => Number(parseToml(config).version)

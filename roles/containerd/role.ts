@@ -8,7 +8,7 @@ import { systemdUnit } from '../../engine/resources/unit.ts'
 import { combineLate, osOf, packageOf, sourceOf } from '../../kube/source.ts'
 import { minorOf, versions } from '../../kube/versions.ts'
 import { originalsKept, type ReplacedFiles } from '../base/originals.ts'
-import { containerdConfig, schemaOf, trialScript } from './config.ts'
+import { containerdConfig, schemaIn, trialScript } from './config.ts'
 import { dropIns } from './drop-ins.ts'
 import { certsFolder, otherRegistries, registries, registryFiles } from './registries.ts'
 
@@ -46,7 +46,7 @@ export const containerd = defineRole({
   },
   resources: (given, view) => {
     const content = containerdConfig(version, given.config)
-    const config = file({ path: configFile, content, ...(given.config !== '' && { validate: trialScript() }) })
+    const config = file({ path: configFile, content, ...(given.config !== '' && { validate: trialScript(content) }) })
     // Docker's package starts with a configuration that disables the CRI plugin. For `replaces`, see
     // debian/control of docker/containerd-packaging.
     const desired = { ...packageOf(view, 'containerd', 'containerd.io'), replaces: ['containerd', 'runc'] }
@@ -66,7 +66,7 @@ export const containerd = defineRole({
       assertion({
         id: 'containerd, runc and their configuration belong together',
         script: installedScript(exact),
-        expect: `containerd.io ${exact ? version : minorOf(version)}: /usr/bin/containerd /usr/bin/runc, schema ${schemaOf(version)}`,
+        expect: `containerd.io ${exact ? version : minorOf(version)}: /usr/bin/containerd /usr/bin/runc, schema ${schemaIn(content)}`,
         next: 'Remove the containerd or runc that comes before the packaged one in the PATH, then run again.',
         after: [packages, config, unit],
       }),
