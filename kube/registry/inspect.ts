@@ -1,5 +1,6 @@
 // Asks a registry whether it has an image for a platform, without pulling it.
 import * as z from 'zod'
+import { withTimeout } from '../../engine/connection/failures.ts'
 import { type HttpResponse, httpGet } from '../../engine/connection/http-get.ts'
 import { basicAuthorization, type Login, parseChallenge, parseToken } from './authorization.ts'
 import { manifestTypes, RegistryError } from './client.ts'
@@ -41,8 +42,9 @@ export async function inspectImage(
   const { origin, pathname } = new URL(settings.mirror ?? registryUrl(registry))
   const base = `${origin}${pathname === '/' ? '/v2' : pathname}/${repository}`
   const isOfficial = reference.startsWith('docker.io/library/')
-  // Docker Hub counts a GET as a pull, and its official images exist for amd64.
-  const method = isOfficial && architecture === 'amd64' ? 'HEAD' : 'GET'
+  // Docker Hub counts a GET as a pull. Its official images exist for amd64.
+  const isCertain = isOfficial && architecture === 'amd64'
+  const method = isCertain || (registry === 'docker.io' && !settings.mirror) ? 'HEAD' : 'GET'
   let authorization: string | undefined
   const get = (path: string): Promise<HttpResponse> =>
     httpGet(`${base}/${path}`, signal, { method, accept: manifestTypes.join(', '), authorization, ca: settings.ca })
@@ -61,15 +63,36 @@ export async function inspectImage(
   const text = textOf(response, origin)
   const pullsLeft = Number.parseInt(String(response.headers['ratelimit-remaining']), 10)
   const limit = Number.isNaN(pullsLeft) ? {} : { pullsLeft }
-  if (method === 'HEAD') return { architectures: [architecture], ...limit }
+  if (method === 'HEAD') {
+    const listed = isCertain || digest ? [] : await listHubArchitectures(repository, tag, signal)
+    return { architectures: listed.length > 0 ? listed : [architecture], ...limit }
+  }
   const found = manifest.safeParse(JSON.parse(text)).data
   if (!found) throw new Error(`the manifest of ${reference} names no platform`)
   const platforms =
     'manifests' in found
       ? found.manifests.map(entry => entry.platform)
       : [platform.parse(JSON.parse(textOf(await get(`blobs/${found.config.digest}`), origin)))]
-  const linux = platforms.filter(({ os }) => os === 'linux')
-  return { architectures: [...new Set(linux.map(entry => entry.architecture))], ...limit }
+  return { architectures: architecturesOf(platforms), ...limit }
+}
+
+const architecturesOf = (platforms: readonly z.infer<typeof platform>[]): readonly string[] => [
+  ...new Set(platforms.filter(({ os }) => os === 'linux').map(({ architecture }) => architecture)),
+]
+
+/** Asks the API of Docker Hub's website, which costs no pull. Empty for a private image, and without an answer. */
+async function listHubArchitectures(
+  repository: string,
+  tag: string | undefined,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const url = `https://hub.docker.com/v2/namespaces/${repository.replace('/', '/repositories/')}/tags/${tag}`
+  try {
+    const { body } = await httpGet(url, withTimeout(signal, 3000))
+    return architecturesOf(z.object({ images: z.array(platform) }).parse(JSON.parse(body.toString())).images)
+  } catch {
+    return []
+  }
 }
 
 /** Answers the challenge of a 401, and returns the Authorization header for pulls. */

@@ -7,6 +7,7 @@ import { type ContainerStatus, conditionOf, type Event, type KubeObject, type Po
 import type { ClusterReader } from '../../api/reader.ts'
 import { stringsAt } from '../references.ts'
 import { type Listeners, readListeners } from '../service-ports.ts'
+import { readHiddenPullError } from './pull-causes.ts'
 
 export type Nodes = Pick<Reach, 'readOn'>
 
@@ -93,6 +94,8 @@ export interface Evidence {
   readonly log?: string
   /** Read only for a pod that fails its readiness probe. */
   readonly listeners?: Listeners | undefined
+  /** Why the image cannot be pulled, where the pod's state wrongly says "not found". */
+  readonly pullError?: string | undefined
   /** A file that the log says could not be executed, with its first bytes in the image as Latin-1. */
   readonly program?: { readonly path: string; readonly head: string } | undefined
 }
@@ -166,6 +169,8 @@ export async function readEvidence(reader: ClusterReader, nodes: Nodes, pod: Pod
     const log = await readLog(reader, pod, crash.container, crash.isRestarted)
     return { pod, warnings, crash, log, program: await readProgram(nodes, pod, crash, log) }
   }
+  const pullError = await readHiddenPullError(nodes, pod)
+  if (pullError !== undefined) return { pod, warnings, pullError }
   const probe = findFailedProbe(pod, warnings)
   // Most programs fail their first probes.
   if (!probe || now - probe.startedAt < settleSeconds) return { pod, warnings }
@@ -214,7 +219,9 @@ export function lastWords(container: string, log: string): readonly string[] {
 }
 
 /** The container's own last words; without any, the last warning. */
-export function quoteEvidence({ pod, warnings, crash, log = '' }: Evidence): readonly string[] {
+export function quoteEvidence({ pod, warnings, crash, log = '', pullError }: Evidence): readonly string[] {
+  // The warnings repeat the wrong "not found".
+  if (pullError !== undefined) return []
   const words = lastWords(crash?.container ?? findFailedProbe(pod, warnings)?.container.name ?? '', log)
   return words.length > 0
     ? words

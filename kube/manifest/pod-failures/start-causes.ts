@@ -4,43 +4,13 @@ import { podReadiness, podState } from '../../api/readiness.ts'
 import { mountAdvice, summarizeMountError } from '../../nodes/mount-failure.ts'
 import { parseQuantity } from '../quantity.ts'
 import { type Cause, type Evidence, timeOf } from './evidence.ts'
+import { correctImage, isPullFailure, pullErrors, type Row } from './pull-causes.ts'
 
-interface Row extends Omit<Cause, 'text'> {
-  readonly pattern: RegExp
-  /** Matches the warning of each failed attempt, if the state outlasts its cause. */
-  readonly attempt?: RegExp
-}
-
-const correctImage = "Correct the image's name, build it under the app's `images:`, or add an image pull Secret."
 const addConfig = 'Add the ConfigMap, Secret or key that the message names, or correct the container.'
-const reachRegistry = "Check the image's name, and that the nodes reach its registry."
-
-/** The registry may be a workload that is starting. */
-const unreachable = { attempt: /^Failed to pull image/, isCurable: true, next: reachRegistry } as const
 
 /** Patterns for `REASON: MESSAGE` of the pod's state. The first that matches wins. */
 const states: readonly Row[] = [
   { pattern: /^(InvalidImageName|ErrImageNeverPull):/, seconds: 0, next: correctImage },
-  // An image that andamio builds. Restored pods pull it before it is pushed; the kubelet backs off for up to 300 s.
-  {
-    pattern: /^(ErrImagePull|ImagePullBackOff):.*:[0-9a-f]{16}\b.*(not found|manifest unknown)/,
-    seconds: 360,
-    next: 'If the image was just pushed, the kubelet pulls it within 5 minutes. Otherwise correct its tag.',
-  },
-  {
-    pattern: /^(ErrImagePull|ImagePullBackOff):.*no match for platform/,
-    seconds: 0,
-    next: "The image is for another CPU. Use one for the nodes' CPU, or build it under the app's `images:`.",
-  },
-  {
-    pattern: /^(ErrImagePull|ImagePullBackOff):.*(not found|manifest unknown|access denied)/,
-    seconds: 15,
-    next: correctImage,
-  },
-  // The third attempt comes after 30 s. An attempt that gets no answer takes as long, and so the second one counts.
-  { pattern: /^(ErrImagePull|ImagePullBackOff):.*dial tcp.*i\/o timeout/, seconds: 45, ...unreachable },
-  { pattern: /^(ErrImagePull|ImagePullBackOff):.*dial tcp/, seconds: 20, ...unreachable },
-  { pattern: /^(ErrImagePull|ImagePullBackOff):/, next: reachRegistry },
   {
     pattern: /^CreateContainerConfigError:.*runAsNonRoot/,
     seconds: 0,
@@ -161,12 +131,15 @@ function explainVolume({ pod: { status }, warnings }: Evidence): Cause | undefin
   return undefined
 }
 
-function explainState({ pod, warnings }: Evidence): Cause | undefined {
+function explainState({ pod, warnings, pullError }: Evidence): Cause | undefined {
   const { reason, message = '' } = podState(pod)
-  const row = states.find(({ pattern }) => pattern.test(`${reason}: ${message}`))
+  const row = isPullFailure(reason)
+    ? pullErrors.find(({ pattern }) => pattern.test(pullError ?? message))
+    : states.find(({ pattern }) => pattern.test(`${reason}: ${message}`))
   if (!row) return undefined
   const attempts = warnings.filter(warning => row.attempt?.test(warning.message ?? '')).map(timeOf)
-  return { ...row, text: podReadiness(pod).why, ...(row.attempt && { attemptedAt: Math.max(0, ...attempts) }) }
+  const text = pullError === undefined ? podReadiness(pod).why : `its image cannot be pulled: ${pullError}`
+  return { ...row, text, ...(row.attempt && { attemptedAt: Math.max(0, ...attempts) }) }
 }
 
 export function explainStart(evidence: Evidence): Cause | undefined {
