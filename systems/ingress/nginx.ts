@@ -19,7 +19,10 @@ export const isNginxAnnotation = (key: string): boolean => /^nginx\.(ingress\.ku
 
 const prefix = 'nginx.ingress.kubernetes.io/'
 
-/** The annotations that have an effect with Traefik 3.7.1 and the lab's settings. test/api/nginx-annotations tries each. */
+/**
+ * The annotations that work with Traefik 3.7.1 and the lab's settings; test/api/nginx-annotations.e2e.ts tries each.
+ * `proxy-next-upstream` is left out, because it makes Traefik refuse large requests.
+ */
 export const supportedAnnotations: readonly string[] = `
   use-regex rewrite-target app-root x-forwarded-prefix server-alias default-backend custom-headers custom-http-errors
   force-ssl-redirect ssl-redirect from-to-www-redirect permanent-redirect permanent-redirect-code temporal-redirect
@@ -32,7 +35,7 @@ export const supportedAnnotations: readonly string[] = `
   canary-weight-total enable-cors cors-allow-credentials cors-allow-headers cors-allow-methods cors-allow-origin
   cors-expose-headers cors-max-age limit-rpm limit-rps limit-burst-multiplier limit-connections
   proxy-ssl-secret proxy-ssl-verify proxy-ssl-name proxy-ssl-server-name proxy-http-version
-  proxy-connect-timeout proxy-read-timeout proxy-send-timeout proxy-next-upstream proxy-next-upstream-timeout
+  proxy-connect-timeout proxy-read-timeout proxy-send-timeout proxy-next-upstream-timeout
   proxy-next-upstream-tries proxy-request-buffering proxy-body-size client-body-buffer-size
   proxy-buffering proxy-buffer-size proxy-buffers-number proxy-max-temp-file-size`
   .trim()
