@@ -6,6 +6,7 @@ metadata:
   name: lab
 spec:
   addresses: [<%= it.loadBalancers.addresses %>]
+<% if (it.loadBalancers.isAnnounced) { -%>
 ---
 # One node answers for each address when someone on the network asks who has it (ARP); another one if that node is lost.
 apiVersion: metallb.io/v1beta1
@@ -13,6 +14,7 @@ kind: L2Advertisement
 metadata:
   namespace: load-balancers
   name: lab
+<% } -%>
 ---
 # Key with which the speakers talk to each other.
 apiVersion: v1

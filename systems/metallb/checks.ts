@@ -1,4 +1,3 @@
-import { BlockList } from 'node:net'
 import type { Run } from '../../engine/play/run/run.ts'
 import { type Check, expect } from '../../engine/play/steps/checks.ts'
 import { sharedTarget } from '../../engine/play/steps/hosts.ts'
@@ -10,6 +9,7 @@ import { manifestObjects } from '../../roles/manifests/role.ts'
 import { checkNodeFailover, publishAt } from '../ingress/load-balancer-checks.ts'
 import { inSandbox } from '../sandbox.ts'
 import { ingressEndpoint } from '../site-address.ts'
+import { isAnnounced, isInRanges } from './pool.ts'
 import type { loadBalancersVars } from './vars.ts'
 
 const limitSeconds = 120
@@ -29,10 +29,13 @@ const showService = ({ metadata: { namespace, name } }: KubeObject): string => `
 type Lab = Pick<CheckedLab<typeof loadBalancersVars>, 'run' | 'vars'>
 
 /** Only `installed` puts the ingress controller behind MetalLB. */
-export const checks = ({ vars }: Lab): readonly Check[] =>
-  vars.installed ? [hasAddress, exposedServices] : [servesService]
-export const disruptiveChecks = ({ run, vars }: Lab): readonly Check[] =>
-  vars.installed ? [skipWithoutSpareWorker(run, addressMoves)] : []
+const announcesIngress = ({ run, vars }: Lab): boolean =>
+  vars.installed && isAnnounced(vars.addresses, run.view(sharedTarget).lab)
+
+export const checks = (lab: Lab): readonly Check[] =>
+  announcesIngress(lab) ? [hasAddress, exposedServices] : [servesService]
+export const disruptiveChecks = (lab: Lab): readonly Check[] =>
+  announcesIngress(lab) ? [skipWithoutSpareWorker(lab.run, addressMoves)] : []
 
 const servesService: Check = {
   id: 'S3-10',
@@ -88,17 +91,6 @@ const hasAddress: Check = {
       const { url } = await publishAt(sandbox, { host, address })
       return `${address} of ${ranges.join(', ')}, announced by ${node}: 200 for ${url}`
     }),
-}
-
-/** Each range is `first-last` or a CIDR block. */
-export function isInRanges(address: string, ranges: readonly string[]): boolean {
-  const list = new BlockList()
-  for (const range of ranges) {
-    const [first = '', last = ''] = range.split(/[-/]/)
-    if (range.includes('/')) list.addSubnet(first, Number(last))
-    else list.addRange(first, last)
-  }
-  return list.check(address)
 }
 
 const addressMoves: Check = {

@@ -1,12 +1,17 @@
 /** Which addresses MetalLB hands out, and whether it may announce them. */
 import { isIPv4 } from 'node:net'
 import { defineFact } from '../../engine/play/roles/fact.ts'
+import type { RoleView } from '../../engine/play/roles/role.ts'
 import { addressIn, addressRange } from '../../engine/state/subnet.ts'
 
 /** Whether MetalLB announces its default range. It must not where other machines may have those addresses. */
 export const announcesDefaultRangeFact = defineFact<boolean>('announces the default range')
 
-/** A campus or home network, one whose DHCP server leases every address, and one that ignores ARP. */
+/** An address that is not announced answers only within the cluster. */
+export const isAnnounced = (addresses: string, lab: RoleView['lab']): boolean =>
+  addresses !== '' || lab.fact(announcesDefaultRangeFact).value !== false
+
+/** False for a campus or home network, one whose DHCP server leases every address, and one that ignores ARP. */
 export const hasOwnNetwork = (provider: string): boolean => !['static', 'multipass', 'ec2'].includes(provider)
 
 /** Ten addresses at the end of this host's network. */

@@ -4,6 +4,7 @@ import type { Failure } from '../../engine/report/events.ts'
 import { addressRange } from '../../engine/state/subnet.ts'
 import { defineSystem } from '../../kube/systems/system.ts'
 import { checks, disruptiveChecks } from './checks.ts'
+import { defaultRangeFor, isAnnounced, withoutAddresses } from './pool.ts'
 import { loadBalancersVars as vars } from './vars.ts'
 
 export default defineSystem({
@@ -14,11 +15,19 @@ export default defineSystem({
     if (!installed && requiredBy.length === 0) return undefined
     if (addresses !== '' && !isRange(addresses)) throw invalidRangeError(addresses)
     const [master = ''] = lab.hostsOf('control-plane')
-    const defaultRangeFor = (address: string) => address.replace(/(.*)\.\d+$/, '$1.240-$1.249')
+    function poolFor(address: string): string {
+      const range = addresses || defaultRangeFor(address)
+      const parts = withoutAddresses(
+        range,
+        lab.hostsOf('all').flatMap(host => lab.addressOf(host).value ?? []),
+      )
+      if (parts.length === 0) throw occupiedRangeError(range)
+      return parts.join(', ')
+    }
     return {
       images: ['load-balancers/controller', 'load-balancers/speaker', 'toolbox'],
       manifests: ['load-balancers'],
-      data: { addresses: addresses || lab.addressOf(master).map(defaultRangeFor) },
+      data: { addresses: lab.addressOf(master).map(poolFor), isAnnounced: isAnnounced(addresses, lab) },
       credentials: { certificate: [], tokens: ['speakers'] },
       needs: { workers: 1 },
       // An app that only requires MetalLB still works on EC2, at a node's address.
@@ -55,4 +64,12 @@ const invalidRangeError = (addresses: string) =>
     message: `${JSON.stringify(addresses)} is not a range of addresses`,
     place: 'vars: { load-balancers: { addresses } }',
     next: 'Write the first and last address, such as 10.20.0.200-10.20.0.210, or a network, such as 10.20.0.64/28.',
+  })
+
+const occupiedRangeError = (range: string) =>
+  usageError({
+    code: 'load-balancers-addresses',
+    message: `Every address of ${range} belongs to a host of the lab`,
+    place: 'vars: { load-balancers: { addresses } }',
+    next: 'Set it to addresses that no machine has.',
   })

@@ -2,6 +2,6 @@
 export const loadBalancersVars = {
   /** Also installs `ingress`, and gives it an address. An app's LoadBalancer brings in MetalLB alone. */
   installed: false,
-  /** `10.20.0.200-10.20.0.210` or `10.20.0.64/28`; empty: ten addresses at the end of the nodes' network. */
+  /** `10.20.0.200-10.20.0.210` or `10.20.0.64/28`; empty: ten addresses at the end of the nodes' network, see pool.ts. */
   addresses: '',
 }
