@@ -58,6 +58,8 @@ kind: Deployment
 metadata:
   name: <%= name %>
   namespace: flux-system
+  annotations:
+    andamio.dev/scratch: "true"
 spec:
   # Never two at once, so they need no election.
   strategy:

@@ -3,6 +3,8 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: helm
+  annotations:
+    andamio.dev/scratch: "true"
 spec:
   selector:
     matchLabels:

@@ -243,6 +243,8 @@ kind: Deployment
 metadata:
   namespace: lessons
   name: patient
+  annotations:
+    andamio.dev/scratch: "true"
 spec:
   selector:
     matchLabels:
