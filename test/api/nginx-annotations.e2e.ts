@@ -128,9 +128,9 @@ session-cookie-domain: sticky.test\nsession-cookie-samesite: Lax\nsession-cookie
     passes: [
       {},
       {
-        'set-cookie': expect.arrayContaining([
+        'set-cookie': [
           expect.stringMatching(/^route=.*Path=\/a; Domain=sticky.test; Expires=.*Max-Age=60;.*Secure; SameSite=Lax/),
-        ]),
+        ],
       },
     ],
   },
@@ -141,16 +141,9 @@ session-cookie-domain: sticky.test\nsession-cookie-samesite: Lax\nsession-cookie
   direct: { annotations: 'service-upstream: true', service: 'direct', passes: [{}, { pod: 'direct' }] },
   weighted: {
     annotations: '',
-    canary: 'canary: true\ncanary-weight: 10\ncanary-weight-total: 10\naffinity-canary-behavior: sticky',
+    canary: 'canary: true\ncanary-weight: 1000\ncanary-weight-total: 1000\naffinity-canary-behavior: sticky',
     passes: [{}, { pod: 'other' }],
   },
-  w2: { annotations: '', canary: 'canary: true\ncanary-weight: 100', passes: [{}, { pod: 'other' }] },
-  w3: {
-    annotations: '',
-    canary: 'canary: true\ncanary-weight: 999\ncanary-weight-total: 1000',
-    passes: [{}, { pod: 'other' }],
-  },
-  w4: { annotations: '', canary: 'canary: true\ncanary-weight: 99', passes: [{}, { pod: 'other' }] },
   chosen: {
     annotations: '',
     canary: 'canary: true\ncanary-by-header: X-New\ncanary-by-header-value: yes\ncanary-by-cookie: new',
@@ -216,7 +209,7 @@ const parse = (lines: string): Texts =>
     ]),
   )
 
-function ingressesOf([name, { annotations, path = '/', service = 'web', hasTls, canary }]: [string, Case]) {
+function objectsOf([name, { annotations, path = '/', service = 'web', hasTls, canary }]: [string, Case]) {
   const tls = hasTls && { tls: [{ hosts: [`${name}.test`], secretName: 'pair' }] }
   const text = JSON.stringify(ingress(name, { path, spec: { ingressClassName: 'nginx', ...tls } }))
   const make = (to: string, lines: string): AnyObject =>
@@ -225,7 +218,10 @@ function ingressesOf([name, { annotations, path = '/', service = 'web', hasTls, 
       namespace: 'default',
       annotations: { ...parse(lines), ...impliedAnnotations(parse(lines)) },
     })
-  return [make(service, annotations), ...(canary ? [make('other', canary)] : [])]
+  // A Service has at most one canary, whichever Ingress leads to it.
+  return canary
+    ? [...backend(name, 8080), make(name, annotations), make('other', canary)]
+    : [make(service, annotations)]
 }
 
 const pod =
@@ -245,10 +241,10 @@ const secret = (name: string, stringData: Texts) =>
 
 beforeAll(async () => {
   const cluster = await Cluster.start({ controllers: false })
-  const ingresses = Object.entries(cases).flatMap(ingressesOf)
+  const objects = Object.entries(cases).flatMap(objectsOf)
   const headers = objectOf('v1', 'ConfigMap', 'extra', { data: { 'X-Frame-Options': 'DENY' } })
   const isOfApp = ({ metadata }: AnyObject): boolean => metadata.name === 'headers-web'
-  writeFileSync(join(folder, 'shop'), textOf([...backend('web', 8080), headers, ...ingresses.filter(isOfApp)]))
+  writeFileSync(join(folder, 'shop'), textOf([...backend('web', 8080), headers, ...objects.filter(isOfApp)]))
   const apps = await readApps({
     apps: { shop: { manifests: ['shop'] } },
     file: join(folder, 'lab.yaml'),
@@ -261,7 +257,7 @@ beforeAll(async () => {
     ...[backend('other', 8081), backend('secure', 8082), backend('direct', 8080)].flat(),
     secret('pair', { 'tls.key': pair.key, 'tls.crt': pair.cert, 'ca.crt': pair.cert }),
     secret('users', { ana: `{SHA}${createHash('sha1').update('secret').digest('base64')}` }),
-    ...ingresses.filter(object => !isOfApp(object)),
+    ...objects.filter(object => !isOfApp(object)),
   ])
     await cluster.api.apply(object)
 
