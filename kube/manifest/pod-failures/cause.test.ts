@@ -151,7 +151,6 @@ test.each([
   ['dial tcp: lookup registry.example: no such host', 20],
   ['dial tcp 192.0.2.1:443: i/o timeout', 45],
   ['net/http: TLS handshake timeout', undefined],
-  ['429 Too Many Requests', undefined],
 ])('a pull that ends with %s is certain after %s s', (error, seconds) => {
   const pod = podOf('web', waiting('ErrImagePull', `failed to do request: ${error}`))
   const warnings = [

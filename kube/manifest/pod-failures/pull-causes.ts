@@ -29,7 +29,7 @@ export const pullErrors: readonly Row[] = [
     next: "The image is for another CPU. Use one for the nodes' CPU, or build it under the app's `images:`.",
   },
   // The third attempt comes after 30 s. An attempt that gets no answer takes as long, and so the second one counts.
-  { pattern: /dial tcp.*i\/o timeout|TLS handshake timeout/, seconds: 45, ...unreachable },
+  { pattern: /dial tcp.*i\/o timeout/, seconds: 45, ...unreachable },
   {
     pattern: /dial tcp: lookup /,
     seconds: 20,

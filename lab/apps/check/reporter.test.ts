@@ -256,6 +256,11 @@ describe('images', () => {
     const files = { 'all.yaml': shop({ pod, container: { image: `${registry}/ana/web:1`, ...container } }) }
     return up(files, { upstream: caFile => ({ registries: { [registry]: { caFile } } }) })
   }
+  // The header of Docker Hub, by its page "Pull usage and limits".
+  const withPullsLeft =
+    (count: number): RequestListener =>
+    (request, response) =>
+      answer(200)(request, response.setHeader('ratelimit-remaining', `${count};w=21600`))
   // Statuses and the index as in the OCI distribution and image specifications.
   const answer = (status: number, architecture = 'amd64'): RequestListener => {
     const index = { manifests: [{ platform: { os: 'linux', architecture } }] }
@@ -277,7 +282,9 @@ describe('images', () => {
     ['denies a token', deny('application/json'), ['has no public image'], []],
     ['is behind a web filter', deny('text/html'), [], ['unknown whether']],
     ['is behind a plain proxy', deny('text/plain'), [], ['unknown whether']],
-    ['limits requests', answer(429), [], ['unknown whether']],
+    ['limits requests', answer(429), [], ['too few pulls left']],
+    ['has no pull left', withPullsLeft(0), [], ['0 of 1']],
+    ['has enough pulls left', withPullsLeft(1), [], []],
     ['hangs', () => undefined, [], ['no answer within 5 s']],
   ])('a registry that %s', async (_, respond, fatal, advice) => {
     expect(await pullFrom(respond)).toMatchObject({

@@ -44,7 +44,8 @@ const isInternalRegistry = (registry: string): boolean =>
   /^([^.]+|.*\.(internal|local|localhost|svc|lan|test))(:\d+)?$/.test(registry)
 
 type Availability =
-  | { readonly is: 'offered' | 'missing' | 'private' }
+  | { readonly is: 'missing' | 'private' }
+  | { readonly is: 'offered'; readonly pullsLeft?: number | undefined }
   | { readonly is: 'foreign'; readonly architectures: readonly string[] }
   | { readonly is: 'unreachable' | 'unknown'; readonly why: string }
 
@@ -87,10 +88,51 @@ export async function findUnavailableImages(
     if (result.is === 'offered') return []
     return [result.is === 'unreachable' || result.is === 'unknown' ? result.is : use.reference]
   })
-  return [...causes.values()].flatMap(group => {
+  const unavailable = [...causes.values()].flatMap(group => {
     const groupUses = group.map(({ use }) => use)
     return group[0] ? describe(group[0].result, group[0].use, groupUses, run.lab) : []
   })
+  return [...unavailable, ...findRateLimits(run.lab, queried, results, access)]
+}
+
+/** Warns of each registry whose rate limit has fewer pulls left than the nodes may need. */
+function findRateLimits(
+  lab: LabHosts,
+  uses: readonly AppImageUse[],
+  results: ReadonlyMap<string, Availability>,
+  access: UpstreamAccess,
+): readonly Finding[] {
+  const limited = uses.flatMap(use => {
+    const result = results.get(queryKeyOf(use))
+    // Without a login the limit belongs to an address, and instances have their own.
+    const isShared = lab.provider !== 'ec2' || settingsFor(use, access).login !== undefined
+    return isShared && result?.is === 'offered' && result.pullsLeft !== undefined ? { use, left: result.pullsLeft } : []
+  })
+  const workers = lab.groups.get('workers')?.length || 1
+  return [...Map.groupBy(limited, ({ use }) => registryOf(use.reference)).values()].flatMap((group): Finding | [] => {
+    const uses = group.map(({ use }) => use)
+    const left = Math.min(...group.map(({ left }) => left))
+    const needed = Map.groupBy(uses, queryKeyOf)
+      .values()
+      .reduce(
+        (sum, same) =>
+          sum +
+          Math.min(
+            workers,
+            same.reduce((pods, use) => pods + countPullers(use), 0),
+          ),
+        0,
+      )
+    if (left >= needed || !uses[0]) return []
+    const { declared, path } = uses[0]
+    return { declared, path, severity: 'warning', cause: { kind: 'few-pulls-left', uses, left, needed } }
+  })
+}
+
+/** A build pulls once, and so does each node that gets a pod. */
+function countPullers({ dockerfile, declared: { object } }: AppImageUse): number {
+  if (dockerfile) return 1
+  return object.kind === 'DaemonSet' ? Number.POSITIVE_INFINITY : Number(fieldAt(object, ['spec', 'replicas']) ?? 1)
 }
 
 /**
@@ -210,13 +252,14 @@ async function queryRegistry(
   signal: AbortSignal,
 ): Promise<Availability> {
   try {
-    const { architectures } = await inspectImage(reference, architecture, settings, signal)
+    const { architectures, pullsLeft } = await inspectImage(reference, architecture, settings, signal)
     if (architectures.length === 0) return { is: 'missing' }
-    return architectures.includes(architecture) ? { is: 'offered' } : { is: 'foreign', architectures }
+    return architectures.includes(architecture) ? { is: 'offered', pullsLeft } : { is: 'foreign', architectures }
   } catch (error) {
     if (signal.aborted) return { is: 'unknown', why: `no answer within ${limitSeconds} s` }
     // ghcr.io answers 401 for a private repository, and 403 for a missing one.
     if (error instanceof RegistryError && [401, 403].includes(error.status)) return { is: 'private' }
+    if (error instanceof RegistryError && error.status === 429) return { is: 'offered', pullsLeft: 0 }
     const { code = '' } = error as NodeJS.ErrnoException
     return noConnection.includes(code)
       ? { is: 'unreachable', why: code }
