@@ -1,6 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { httpGet } from '../../engine/connection/http-get.ts'
-import type { HttpResponse } from '../../engine/connection/http-response.ts'
+import { type HttpResponse, httpGet } from '../../engine/connection/http-get.ts'
 import { inspectImage } from './inspect.ts'
 
 vi.mock('../../engine/connection/http-get.ts')

@@ -118,7 +118,10 @@ export const imageWordings = {
     `${image} cannot be pulled: nothing builds it, and no node has a registry at ${registry}`,
     `Build it under apps.${app}: \`images: { ${JSON.stringify(repositoryOf(image))}: FOLDER }\``,
   ],
-  'few-pulls-left': (_, { uses, left, needed }: Uses & { readonly left: number; readonly needed: number }) => [
+  'few-pulls-left': (
+    _,
+    { uses, left, needed }: Pick<Uses, 'uses'> & { readonly left: number; readonly needed: number },
+  ) => [
     `The rate limit of ${registriesOf(uses)} has too few pulls left for ${namesOf(uses)}: ${left} of ${needed}`,
     'Set a login or a mirror in upstream.registries (docs/guides/network.md), or run the command later.',
   ],
