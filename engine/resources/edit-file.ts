@@ -141,9 +141,12 @@ function editedFile(options: EditFileOptions): Resource<PathState> {
   return resource
 }
 
+/** The edits of an `editFile`. Undefined for any other resource. */
+export const editsOf = (resource: Ref): readonly Edit[] | undefined => (resource as Partial<EditedFile>).editing?.edits
+
 /** Whether an `editFile` has a `remove` for this line. Undefined for any other resource. */
 export const removesLine = (resource: Ref, line: string): boolean | undefined =>
-  (resource as Partial<EditedFile>).editing?.edits.some(edit => 'remove' in edit && applyEdit(`${line}\n`, edit) === '')
+  editsOf(resource)?.some(edit => 'remove' in edit && applyEdit(`${line}\n`, edit) === '')
 
 /** Returns undefined if the two ask for different modes or owners. */
 function joinEdits(first: EditFileOptions, second: EditFileOptions): Resource<PathState> | undefined {

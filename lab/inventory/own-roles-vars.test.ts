@@ -99,7 +99,7 @@ it.each([
 
 it('refuses numbers that YAML has changed', async () => {
   const listed = await check(['roles: [{ role: ./web.mjs, vars: { any: [1.10, 0640, 1.5, "1.10"] } }]'])
-  expect(listed.output.match(/YAML reads \S+ as the number [\d.]*\d/g)).toEqual([
+  expect(listed.stdout.match(/YAML reads \S+ as the number [\d.]*\d/g)).toEqual([
     'YAML reads 1.10 as the number 1.1',
     'YAML reads 0640 as the number 640',
   ])

@@ -3,6 +3,7 @@ import type { AnyResource } from '../../resource/resource.ts'
 import { pathsOf } from '../../resources/folder-pruned.ts'
 import { PlaybookError } from '../ending/playbook-error.ts'
 import type { Run } from '../run/run.ts'
+import { HostWishes } from './contradictions.ts'
 import type { RoleResource } from './role-evaluation.ts'
 
 interface Placed {
@@ -15,19 +16,21 @@ const byRun = new WeakMap<Run, Map<string, Declarations>>()
 
 export function declarationsOn(run: Run, host: string): Declarations {
   const byHost = byRun.get(run) ?? new Map<string, Declarations>()
-  const declarations = byHost.get(host) ?? new Declarations(run)
+  const declarations = byHost.get(host) ?? new Declarations(run, host)
   byRun.set(run, byHost.set(host, declarations))
   return declarations
 }
 
 class Declarations {
+  readonly wishes: HostWishes
   readonly #run: Run
   /** Of commands with `freshAfter`, by role and id. */
   readonly #definitions = new Map<string, string>()
   readonly #pruning: Placed[] = []
   readonly #withinReads: Placed[] = []
 
-  constructor(run: Run) {
+  constructor(run: Run, host: string) {
+    this.wishes = new HostWishes(run, host)
     this.#run = run
   }
 

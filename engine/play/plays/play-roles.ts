@@ -99,12 +99,13 @@ export async function playList(
   }
   try {
     const prefetched = surrounds ? undefined : await run.ahead.take(play, target)
-    for (const { resource, role } of prefetched?.wanted ?? prepareList(run, target, await makeList()))
-      roleOf.set(resource, role)
+    const declared = prefetched?.wanted ?? prepareList(run, target, await makeList())
+    for (const { resource, role } of declared) roleOf.set(resource, role)
     const list = [...roleOf.keys()]
     const folds = assignFolds(run.foldRule, target, roleOf, roles)
     reportRoleWarnings(run)
     validateFreshAfter(list)
+    if (isHost && !surrounds) declarations.wishes.addPlay(play, declared)
     for (const [resource, role] of roleOf) validateResource(resource, role)
     // Prefetched state does not reflect what the plays since then would change on other hosts.
     const readAhead = list.some(({ readsFrom }) => readsFrom) ? undefined : prefetched?.answers
@@ -139,6 +140,11 @@ export async function playList(
           const admitted = prepareList(run, target, wanted).map(({ resource }) => resource)
           reportRoleWarnings(run)
           validateFreshAfter(admitted, [...roleOf.keys()])
+          if (isHost && !surrounds)
+            declarations.wishes.addRead(
+              play,
+              admitted.map(resource => ({ role, resource })),
+            )
           for (const child of admitted) {
             roleOf.set(child, role)
             parentOf.set(child, parent)

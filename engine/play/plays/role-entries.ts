@@ -1,11 +1,13 @@
 /** Plays the entries of an inventory's `roles:`, in as few plays as their `serial` and `after` allow. */
 import { isDeepStrictEqual } from 'node:util'
 import pLimit from 'p-limit'
+import { usageError } from '../../errors.ts'
 import type { RoleEntry } from '../../inventory/lab.ts'
 import { formatNameRanges } from '../../report/text.ts'
 import { failureOf } from '../ending/stop.ts'
 import type { AnyRole } from '../roles/role.ts'
 import type { Run } from '../run/run.ts'
+import { HostWishes } from './contradictions.ts'
 import { describeSkip, groupShadowsHost, needsOf, playInBatches } from './play.ts'
 import { playList } from './play-roles.ts'
 import {
@@ -88,10 +90,23 @@ export const validateRoles = (assignments: readonly Assignment[]): Step =>
     offline: true,
     async perform(run: Run): Promise<void> {
       const selected = assignments.filter(entry => isSelected(run, entry))
-      for (const [host, roles] of rolesByHost(run, selected))
+      for (const [host, roles] of rolesByHost(run, selected)) {
         for (const role of roles) validateRole(run, host, role, () => fetchesFiles(run))
+        refuseContradictions(run, host, assignments)
+      }
     },
   })
+
+/** A host without shipped roles loses no time if its own play finds them. */
+function refuseContradictions(run: Run, host: string, assignments: readonly Assignment[]): void {
+  const isShipped = ({ name }: AnyRole) => !assignments.some(({ role }) => role.name === name)
+  if (!run.playbook.steps.some(step => step.rolesOn?.(run, host).some(isShipped))) return
+  try {
+    new HostWishes(run, host).checkAhead()
+  } catch (error) {
+    throw usageError(failureOf(error))
+  }
+}
 
 const isSelected = ({ options }: Run, { role, isSkipped }: Assignment): boolean =>
   !isSkipped && (options.onlyRoles?.includes(role.name) ?? true)
@@ -188,9 +203,7 @@ async function performPlay(
     if (otherRolesOf.has(host)) {
       // A role of the later stage may need the cluster. If it fails here, that stage does the comparison.
       const others = await evaluateRoles(run, host, otherRolesOf.get(host) ?? []).catch(() => [])
-      const conflict = compareStages(wanted, others)
-      if (conflict && entries[0]?.stage === 'after-cluster')
-        run.emit({ type: 'notice', level: 'warning', text: `${host}: ${conflict}, so every run changes it twice` })
+      compareStages(wanted, others)
     }
     return joinAcrossPlays(run, host, wanted, all)
   }
@@ -199,20 +212,10 @@ async function performPlay(
   )
 }
 
-/**
- * Throws if two uses of one role disagree about a resource. Returns the first disagreement of two different roles:
- * that may be intended, as when one stops a unit before the cluster is built and the other starts it afterwards.
- */
-function compareStages(wanted: readonly RoleResource[], others: readonly RoleResource[]): string | undefined {
-  mergeDuplicates(wanted)
+/** Throws if two uses of one role disagree about a resource. `HostWishes` compares different roles. */
+function compareStages(wanted: readonly RoleResource[], others: readonly RoleResource[]): void {
   const both = [...others, ...wanted]
   for (const name of new Set(wanted.map(({ role }) => role))) mergeDuplicates(both.filter(({ role }) => role === name))
-  try {
-    mergeDuplicates(both)
-    return undefined
-  } catch (error) {
-    return failureOf(error).message
-  }
 }
 
 /** Merges shared resources of all plays, even skipped ones: otherwise a firewall would close their ports. */

@@ -56,6 +56,17 @@ export const listDeclared = (run: Run, target: string, roles: readonly AnyRole[]
     }
   })
 
+/** Like `listDeclared`, without the roles that would declare something else if they knew a host's facts. */
+export const listCertain = (run: Run, target: string, roles: readonly AnyRole[]): readonly RoleResource[] =>
+  roles.flatMap(role => {
+    try {
+      const { wanted, missed } = evaluateOnce(run, target, [role])
+      return missed.length > 0 ? [] : mergeDuplicates(wanted)
+    } catch {
+      return []
+    }
+  })
+
 /** Merges a list, and adapts its resources to their roles and to the kind of run. */
 export function prepareList(run: Run, target: string, wanted: readonly RoleResource[]): readonly RoleResource[] {
   let all: readonly RoleResource[] | undefined
@@ -247,9 +258,18 @@ function throwIfConflicting(key: string, one: RoleResource, other: RoleResource)
     `${who} ${key} in two ways (${describe(one.role, mine)}; ${describe(other.role, theirs)})`,
     isUnit && starts.length === 1
       ? 'Declare the unit only once. To stop it during a change, write around([change], { on: host, before: [stop], afterwards: [start] }).'
-      : 'Give both the same options, or declare the resource only once.',
-    other.resource,
+      : adviseOnConflict(one, other),
+    (other.resource.site ? other : one).resource,
   )
+}
+
+export function adviseOnConflict(...both: readonly [RoleResource, RoleResource]): string {
+  const [shipped, ...others] = both.filter(({ resource }) => !resource.site)
+  if (!shipped || others.length > 0) return 'Give both the same options, or declare the resource only once.'
+  const { variable } = shipped.resource
+  return variable
+    ? `Remove it from your role, and set the variable ${variable} in the inventory instead.`
+    : `Remove it from your role, or replace the role ${shipped.role} in a playbook of your own (docs/reference/playbooks.md).`
 }
 
 /** Returns what two resources are compared by: their probe, and their changes on an empty host. */

@@ -176,10 +176,10 @@ describe('a role that is used twice', () => {
     expect(await run(entries)).toMatchObject({ exit: 0, changed: ['web1'], notices: [] })
   })
 
-  it('differs from two roles in two stages, which get a warning', async () => {
+  it('must not contradict a role of the other stage', async () => {
     const other = { role: db, on: ['web1'], vars: { to: 'release', text: 'two' } }
-    const notices = [expect.stringMatching(/^web1: The roles release and db want .* every run changes it twice$/)]
-    expect(await run([use({ text: 'one' }, before), other])).toMatchObject({ exit: 0, notices })
+    const { exit, events } = await run([use({ text: 'one' }, before), other])
+    expect([exit, released(), JSON.stringify(events)]).toEqual([70, [], expect.stringContaining('in two ways')])
   })
 
   it('is played before the cluster though a role of the later stage cannot be evaluated yet', async () => {
