@@ -55,3 +55,10 @@ test('the README links every page of the manual', () => {
   const linked = linksOf('README.md').map(link => link.replace(/#.*/, ''))
   expect(pages.filter(page => /^docs\/(?!adr\/)/.test(page) && !linked.includes(page))).toEqual([])
 })
+
+test.each(['playbooks/up.mjs', 'inventory/local.yaml'])("the README's excerpt of %s is in that file", file => {
+  const [, block = ''] = new RegExp(`\\(${file}\\).*\\n\`\`\`\\w+\\n([^\`]*)`).exec(read('README.md')) ?? []
+  const shown = block.split('\n').filter(line => line && !line.endsWith(' ...'))
+  expect(shown.length).toBeGreaterThan(2)
+  expect(shown.filter(line => !read(file).includes(line.trim()))).toEqual([])
+})
