@@ -69,10 +69,8 @@ function resolveUnrecorded(revision: string): string {
 
 if (fixturesOf) await makeRelease(resolveUnrecorded(fixturesOf))
 else {
-  const { version, commit, blockers, earlier } = checkReadiness(project)
+  const { version, commit, blockers } = checkReadiness(project)
   if (blockers.length > 0) command.error([`${commit} cannot be released:`, ...blockers].join('\n- '))
   if (check) console.log(`${commit} may be released as ${version}.`)
   else await makeRelease(commit, version)
-  const outdated = earlier.map(run => `${run.call} (${run.commit})`).join(', ')
-  if (outdated) console.log(`The product has changed since these tests passed: ${outdated}.`)
 }

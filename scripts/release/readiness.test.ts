@@ -25,6 +25,8 @@ const result = (differing = {}) => ({
   'docs/test-results.jsonl': JSON.stringify({ call: 'lab root', commit: tested, isSuccess: true, ...differing }),
 })
 
+const commitAndTest = (files: Files) => commit(result({ commit: commit(files) }))
+
 let [released, tested] = ['', '']
 beforeEach(() => {
   released = commit({ ...versioned('1.0.0'), 'scripts/release/tests.txt': 'lab root\n' })
@@ -32,13 +34,11 @@ beforeEach(() => {
   commit(result())
 })
 
-test('accepts a tested commit, and names the results from before a fix', () => {
-  expect(checkReadiness(cwd)).toMatchObject({ version: '1.1.0', blockers: [], earlier: [] })
-  const fix = commit({ 'engine/fix.ts': '' })
-  expect(checkReadiness(cwd)).toMatchObject({ commit: fix, blockers: [], earlier: [{ call: 'lab root' }] })
+test('accepts the tested commit with its results', () => {
+  expect(checkReadiness(cwd)).toMatchObject({ version: '1.1.0', blockers: [] })
 })
 
-test('refuses a test outside the release set whose last whole run failed', () => {
+test('refuses a test outside the gate whose last whole run failed', () => {
   const runs = [
     {},
     { call: 'stacks', isSuccess: false },
@@ -52,14 +52,15 @@ test('refuses a test outside the release set whose last whole run failed', () =>
 
 test.each<[string, () => unknown]>([
   ['?? new.ts', () => writeFiles(cwd, { 'new.ts': '' })],
-  ['a section "## 1.1.0"', () => commit({ 'CHANGELOG.md': '## Unreleased\n## 1.0.0' })],
-  ['Not released yet', () => commit({ 'CHANGELOG.md': '## 1.1.0\nNot released yet. To do' })],
-  ['Add a row for 1.1.0', () => commit({ [releasesPage]: '| release |\n| 1.0.0 |' })],
-  ['1.0.0 is released already', () => commit(versioned('1.0.0'))],
+  ['a section "## 1.1.0"', () => commitAndTest({ 'CHANGELOG.md': '## Unreleased\n## 1.0.0' })],
+  ['Not released yet', () => commitAndTest({ 'CHANGELOG.md': '## 1.1.0\nNot released yet. To do' })],
+  ['Add a row for 1.1.0', () => commitAndTest({ [releasesPage]: '| release |\n| 1.0.0 |' })],
+  ['1.0.0 is released already', () => commitAndTest(versioned('1.0.0'))],
   ['has failed', () => commit(result({ isSuccess: false }))],
   ['has no result', () => commit(result({ call: 'lab root -t one' }))],
-  ['quick has no result', () => commit({ 'scripts/release/tests.txt': 'lab root,quick' })],
-  ['no commit of this release', () => commit(result({ commit: released }))],
+  ['quick has no result', () => commitAndTest({ 'scripts/release/tests.txt': 'lab root,quick' })],
+  ['not the commit to release', () => commit(result({ commit: released }))],
+  ['not the commit to release', () => commit({ 'engine/fix.ts': '' })],
   ['with edits', () => commit(result({ commit: `${tested} with edits` }))],
 ])('refuses: %s', (reason, spoil) => {
   spoil()

@@ -2,19 +2,17 @@
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type RecordedRun, readResults } from '../../test/support/catalog.ts'
+import { readResults } from '../../test/support/catalog.ts'
 
 export interface Readiness {
   readonly version: string
   readonly commit: string
   readonly blockers: readonly string[]
-  /** Tests that passed before the last change of the product. Whether it can affect them is the releaser's call. */
-  readonly earlier: readonly RecordedRun[]
 }
 
 export const fixturesFolder = 'playbooks/fixtures/releases'
 export const releasesPage = 'docs/reference/compatibility.md'
-const productPaths = ['docs', 'test', 'bench', 'scripts', '.ci', '*.md', '*.test.ts'].map(path => `:!${path}`)
+const resultsFile = 'docs/test-results.jsonl'
 
 /**
  * Cases that have passed one by one do not make up for a whole run that failed. A trial of a release's files can only be
@@ -27,10 +25,12 @@ export function checkReadiness(checkout: string): Readiness {
   const git = (...args: string[]): string => execFileSync('git', args, { cwd: checkout, encoding: 'utf8' }).trimEnd()
   const { version } = JSON.parse(read('package.json'))
   const releases = readdirSync(join(checkout, fixturesFolder))
-  const unreleased = git('rev-list', 'HEAD', '--not', ...releases).split('\n')
+  // Results are committed after the commit that they name, and nothing else may be.
+  const tested = git('log', '-1', '--format=%H', '--', `:!${resultsFile}`)
+  const isReleased = (commit: string) =>
+    [tested, ...git('rev-list', `${tested}..HEAD`).split('\n')].some(hash => hash.startsWith(commit))
   const results = readResults(checkout)
   const blockers: string[] = []
-  const earlier: RecordedRun[] = []
 
   const changes = git('status', '--porcelain')
   if (changes) blockers.push(`Commit or remove these changes:\n${changes}`)
@@ -40,16 +40,14 @@ export function checkReadiness(checkout: string): Readiness {
   if (!read(releasesPage).includes(`\n| ${version} |`)) blockers.push(`Add a row for ${version} to ${releasesPage}.`)
   if (releases.some(release => JSON.parse(git('show', `${release}:package.json`)).version === version))
     blockers.push(`${version} is released already. Raise it: npm version minor --no-git-tag-version`)
-  const releaseSet = read('scripts/release/tests.txt').trim().split(/[\n,]/)
+  const gate = read('scripts/release/tests.txt').trim().split(/[\n,]/)
   const failed = results.filter(({ call, isSuccess }) => !isSuccess && isBinding(call)).map(({ call }) => call)
-  for (const call of new Set([...releaseSet, ...failed])) {
+  for (const call of new Set([...gate, ...failed])) {
     const run = results.find(one => one.call === call)
     const block = (reason: string) => blockers.push(`${call} ${reason}. Run: npm run e2e -- ${call}`)
     if (!run) block('has no result')
     else if (!run.isSuccess) block('has failed')
-    else if (!unreleased.some(commit => commit.startsWith(run.commit)))
-      block(`ran on ${run.commit}, which is no commit of this release`)
-    else if (git('diff', '--name-only', run.commit, 'HEAD', '--', ...productPaths)) earlier.push(run)
+    else if (!isReleased(run.commit)) block(`ran on ${run.commit}, which is not the commit to release`)
   }
-  return { version, commit: git('rev-parse', '--short=8', 'HEAD'), blockers, earlier }
+  return { version, commit: git('rev-parse', '--short=8', 'HEAD'), blockers }
 }
