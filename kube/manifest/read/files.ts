@@ -119,16 +119,23 @@ const noObjects = 'a file without Kubernetes objects'
 /** Of a large JSON file, this much of its start and its end is read. The keys of an object or a list are there. */
 const edgeBytes = 4 * 2 ** 10
 
-/** Whether a file is data, by a part of it. NULs may be a manifest in another encoding, which must be reported. */
+/** A search asks several times about each file. */
+const verdicts = new Map<string, boolean>()
+
 function isLargeData(path: string): boolean {
   const stats = statSync(path)
-  if (!stats.isFile()) return false
-  if (path.endsWith('.json') && stats.size > 2 * edgeBytes) {
-    const edges = readEdges(path, stats.size)
+  if (!stats.isFile() || stats.size <= 2 * edgeBytes) return false
+  return verdicts.getOrInsertComputed(`${path} ${stats.size} ${stats.ctimeMs}`, () => looksLikeData(path, stats.size))
+}
+
+/** Reads only a part of the file. NULs may be a manifest in another encoding, which must be reported. */
+function looksLikeData(path: string, size: number): boolean {
+  if (path.endsWith('.json')) {
+    const edges = readEdges(path, size)
     if (/^(\xef\xbb\xbf)?\s*[{[]/.test(edges) && !edges.includes('\0')) return !mayHoldObjects(edges)
   }
   // No object is this large, so a manifest has an `apiVersion` near its start.
-  return stats.size > maxObjectBytes && !/apiVersion|\0/i.test(decodeText(readAtMost(path, 2 * maxObjectBytes)))
+  return size > maxObjectBytes && !/apiVersion|\0/i.test(decodeText(readAtMost(path, 2 * maxObjectBytes)))
 }
 
 function readEdges(path: string, size: number): string {
