@@ -23,7 +23,6 @@ export interface WarningFacts {
   'unmatched-copy': Texts<'place' | 'context'> & Lists<'sources'>
   'unset-args': { readonly first: UnsetArg; readonly others: readonly UnsetArg[] }
   'unexposed-port': Texts<'place' | 'port' | 'exposedAt' | 'exposed'>
-  'dockerfile-encoding': Texts<'place'>
   'outdated-copy': Texts<'dockerfile' | 'original'>
   'outdated-program': Texts<'source' | 'program' | 'run' | 'place' | 'fix'>
   'shared-output': Texts<'place' | 'output' | 'overwrittenAt'>

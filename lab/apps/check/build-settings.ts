@@ -22,7 +22,6 @@ export function checkBuildSettings({ builds, documents }: App): readonly Warning
     ...dockerfiles.flatMap(({ key, dockerfile }) => [
       // An untrusted Dockerfile could name any file on this machine as its original.
       ...(areBuildsUntrusted() ? [] : findOutdatedCopy(dockerfile.build.dockerfile, dockerfile.text)),
-      ...findGarbledLines(dockerfile),
       ...findUnexposedPorts(dockerfile, documents, image => keyFor(image, keys) === key),
     ]),
     ...(first ? [{ kind: 'unset-args', first, others } as const] : []),
@@ -35,11 +34,6 @@ export function findOutdatedCopy(dockerfile: string, text: string): readonly War
   const original = path && resolve(dirname(dockerfile), path)
   if (!original || !existsSync(original) || peekText(original).trimEnd() === cleanText(copy ?? '').trimEnd()) return []
   return [{ kind: 'outdated-copy', dockerfile: showPath(dockerfile), original: showPath(original) }]
-}
-
-function findGarbledLines({ stages, placeOf }: Dockerfile): readonly Warning[] {
-  const garbled = stages.flatMap(({ instructions }) => instructions).find(({ text }) => text.includes('\ufffd'))
-  return garbled ? [{ kind: 'dockerfile-encoding', place: placeOf(garbled.line) }] : []
 }
 
 /** The `ARG`s without a value that an instruction may need. `RUN` has them in its environment. */

@@ -37,7 +37,7 @@ test('a broken link among the manifests is named', async () => {
 test('the plan names a line of a Dockerfile in Windows-1252, but not a comment', async () => {
   const Dockerfile = Buffer.from(`# Año\n${emptyImage}ENV TITLE=Año\n`, 'latin1')
   const { output } = await writeLabProject({ ...project, Dockerfile }).up()
-  expect(output).toContain('Dockerfile:3 has characters that are not UTF-8')
+  expect(output).toMatch(/not UTF-8 place \S*Dockerfile:3 /)
 })
 
 test('the plan accepts scripts with CRLF, which the build converts', async () => {
@@ -59,7 +59,13 @@ test.each([
 })
 
 test.runIf(needs('root', 'unshare'))('a full disk leaves no inventory, and init works once there is space', () => {
-  const command = [process.execPath, fileURLToPath(new URL('init.mjs', import.meta.url)), '--from', 'single']
+  const command = [
+    process.execPath,
+    fileURLToPath(new URL('../../../playbooks/lib/cli.mjs', import.meta.url)),
+    'init',
+    '--from',
+    'single',
+  ]
   const script = sh`exec 2>&1; mount -t tmpfs -o size=64k none "$1"; cp -r ${writeProject(project)}/. "$1"; cd "$1"
 cat /dev/zero >filler 2>/dev/null
 ${command}; echo "exit $? with" *

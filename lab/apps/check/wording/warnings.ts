@@ -43,8 +43,6 @@ const wordings: { readonly [Kind in keyof WarningFacts]: (warning: Warning<Kind>
   },
   'unexposed-port': ({ place, port, exposedAt, exposed }) =>
     `${place}: the container has the port ${port}, but ${exposedAt} exposes ${exposed}. Use the program's listening port in both files, and as the Service's targetPort`,
-  'dockerfile-encoding': ({ place }) =>
-    `${place} has characters that are not UTF-8, so the build gets others in their place. Save the file as UTF-8`,
   'outdated-copy': ({ dockerfile, original }) =>
     `${dockerfile} is built in place of ${original}, and they differ. Make the same edit in both, or delete the comment that names the original`,
   'outdated-program': ({ source, program, run, place, fix }) =>
