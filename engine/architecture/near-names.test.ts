@@ -6,7 +6,6 @@ it('has one module that knows how names go wrong', () => {
     'engine/inventory/near-names.ts': 'the rule',
     'kube/images/copy-targets.ts': "matches pip's requirements in a command",
     'lab/apps/read/dockerfile-matching.ts': "matches pip's requirements in a command",
-    'providers/ec2/credentials-file.ts': 'names it, in the cause of an error of AWS',
     'course/commands/grade/submissions.ts': 'finds results by their content, under any name',
   }
   expect(findBypasses(/\\\.txt|'\.?txt'/, allowed)).toEqual([])

@@ -3,6 +3,7 @@ import { closeSync, existsSync, lstatSync, openSync, readlinkSync, readSync, sta
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { usageError } from '../../engine/errors.ts'
+import { adviseOnMissing } from '../../engine/inventory/near-names.ts'
 import { toText } from '../../engine/state/text-file.ts'
 import type { SavedImage } from './archive.ts'
 import { findMirrorBaseImage, recipeOf } from './base-images.ts'
@@ -120,7 +121,7 @@ export function readBuild({ name, dockerfile, args, target }: ImageBuild, platfo
       code: 'image-folder',
       message: `There is no Dockerfile for the image ${name}`,
       place: dockerfile,
-      next: 'Create it, or correct the name or the paths of the image.',
+      next: adviseOnMissing(dockerfile) ?? 'Create it, or correct the name or the paths of the image.',
     })
   const text = toText(readBuildFile(dockerfile), dockerfile, { hasComments: true })
   const instructions = readDockerfile(text, dockerfile)

@@ -1,8 +1,9 @@
 // ~/.aws/credentials as people save it after pasting from a web page, such as that of AWS Academy.
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { homedir } from 'node:os'
-import { join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { usageError } from '../../engine/errors.ts'
+import { findMisnamed } from '../../engine/inventory/near-names.ts'
 import { decodeTextFile } from '../../engine/state/text-file.ts'
 
 interface Keys {
@@ -66,9 +67,8 @@ export function readPastedKeys(): Keys | undefined {
 /** Continues the cause of an error: why the file gives no credentials, or none that work. It has no value. */
 export function describeFileDefect(): string {
   const file = credentialsFile()
-  // Notepad and TextEdit add an extension.
-  const misnamed = ['txt', 'rtf'].map(extension => `${file}.${extension}`).find(existsSync)
-  if (misnamed && !existsSync(file)) return `; ${misnamed} is not read: save it as plain text named ${file}`
+  const misnamed = findMisnamed(dirname(file), [basename(file)])
+  if (misnamed) return `; ${misnamed.path} is not read: save it as plain text named ${file}`
   const bytes = readDefaultProfileFile()
   if (new Set(listDefaultKeyIds(bytes)).size > 1)
     return `; ${file} has several sets of keys under [default], and only the last counts: delete the old ones`

@@ -5,7 +5,7 @@ import { writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { usageError } from '../../../engine/errors.ts'
 import type { AppEntry, ArchiveEntry, ImageEntry } from '../../../engine/inventory/app-entry.ts'
-import { adviseOnMissing, assertNotMisnamed, findMisnamed } from '../../../engine/inventory/near-names.ts'
+import { adviseOnMissing, findMisnamed } from '../../../engine/inventory/near-names.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { readJson } from '../../../engine/state/atomic.ts'
 import { type ArchivedImage, invalidArchive, scanArchive } from '../../../kube/images/archive.ts'
@@ -138,7 +138,6 @@ export function checkBuild(
   ) => usageError({ code: 'image-folder', message, place, next, ...more })
   if (!isFolder(folder))
     throw invalid(`The build context of ${key} is not a folder`, showPath(folder), adviseOnCapitals(folder))
-  assertNotMisnamed(dirname(dockerfile), [basename(dockerfile)])
   const { copies: all } = readBuild(build, 'linux/amd64')
   const copies = all.map(copy => ({ ...copy, sources: copy.sources.filter(source => !isGenerated(build, source)) }))
   const at = (line: number) => `${showPath(dockerfile)}:${line}`
