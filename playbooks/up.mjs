@@ -64,8 +64,8 @@ export default ({ play, parallel, inOrder, readingAhead, stages, roles, cluster,
       stages.retireHosts(
         play('Restrict the NFS export to the remaining nodes', { on: 'storage', roles: [roles.nfsServerNarrowed] }),
       ),
-      stages.removeOldBuilds(),
-      stages.createCredentials(),
+      stages.removeOldBuilds(), // from the lab's registry
+      stages.createCredentials(), // the systems' certificates and tokens
       stages.prepareVolumes(),
       play('Apply manifests in order', { on: cluster, roles: [roles.addons, roles.manifests] }),
     ),
