@@ -25,7 +25,7 @@ const around = ['scripts', 'test', 'bench']
 const orders: Readonly<Record<string, string>> = {
   engine: 'shell state pki process archive connection resource resources inventory provider play',
   kube: 'api nodes registry images manifest systems kubeadm control-plane backup upgrade checks faults',
-  lab: 'identity state apps apps/read inventory apps/check apps/draft daemons steps checks apps/observe apps/deploy commands program',
+  lab: 'identity state checks apps apps/read inventory apps/check apps/draft daemons steps apps/observe apps/deploy commands program',
 }
 /** The order inside `engine/play`. Its tests run whole playbooks, and may import any part. */
 const playOrder = 'arguments locks context.ts ending roles consent secrets run plays steps playbook.ts'.split(' ')
