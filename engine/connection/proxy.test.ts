@@ -1,12 +1,15 @@
 import type { RequestListener } from 'node:http'
+import https from 'node:https'
 import { createServer, getDefaultAutoSelectFamilyAttemptTimeout } from 'node:net'
-import { beforeEach, expect, test } from 'vitest'
+import { text } from 'node:stream/consumers'
+import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { createCaCertificate, createServerCertificate } from '../pki/x509.ts'
 import { redact } from '../shell/redact.ts'
 import { suiteNeeds } from '../testing/needs.ts'
 import { withTimeout } from './failures.ts'
 import { httpGet } from './http-get.ts'
-import { explainRequestError, findProxy, initProxyReporting } from './proxy.ts'
+import { waitForResponse } from './http-response.ts'
+import { createProxyAgent, explainRequestError, findProxy, initProxyReporting } from './proxy.ts'
 import { listen, proxyPassword, serve, startProxy, useProxy } from './testing/http.ts'
 import { findFreePort } from './testing/port.ts'
 
@@ -49,6 +52,19 @@ test('a redirect from HTTP to HTTPS stays behind the proxy', async () => {
     url === '/old' ? response.writeHead(301, { location: 'https://keys.test/' }).end() : response.end('a key')
   useProxy(`ana:${proxyPassword}@${(await startProxy(redirect, pair)).host}`)
   expect(await get('http://keys.test/old')).toBe('a key')
+})
+
+test("an agent keeps its tunnel and its CA, and checks a certificate against the server's address", async () => {
+  const address = '192.0.2.1'
+  const certified = await createServerCertificate(authority, [address], 2)
+  useProxy(`ana:${proxyPassword}@${(await startProxy((_, response) => response.end('a key'), certified)).host}`)
+  const agent = await createProxyAgent({ ca: authority.certificate, keepAlive: true })
+  onTestFinished(() => agent?.destroy())
+  for (const isReused of [false, true]) {
+    const request = https.get(`https://${address}/`, { agent })
+    expect([await text(await waitForResponse(request)), request.reusedSocket]).toEqual(['a key', isReused])
+  }
+  await expect(waitForResponse(https.get('https://192.0.2.2/', { agent }))).rejects.toThrow('altnames')
 })
 
 test('an unknown CA is refused, with the variable that adds it', async () => {
