@@ -57,6 +57,13 @@ export const wordings: Wordings = {
   'vagrant-machine': host,
   'vagrant-network': network,
 
+  // Existing hosts.
+  originals: changes =>
+    always(
+      changes.some(({ after }) => after === 'restored') ? 'restore' : 'save',
+      "the host's own files of %s",
+    )(changes),
+
   // The cluster.
   'addon-objects': always('restore', '%s'),
   'addons-upgrade': always('upgrade', '%s'),

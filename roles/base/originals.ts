@@ -37,7 +37,7 @@ const probeOf = (replaced: ReplacedFiles): HostProbe<Originals> => ({
   of: 'host',
   keys: [],
   script: () => sh`root=
-if [ -d ${folderOf(replaced)} ] || ${raw(replaced.wasPlayed)}; then echo played; root=${folderOf(replaced)}; fi
+if [ -d ${folderOf(replaced)} ] || { ${raw(replaced.wasPlayed)}; }; then echo played; root=${folderOf(replaced)}; fi
 ${raw(listScript(replaced))}`,
   parse(output) {
     const lines = output.split('\n')

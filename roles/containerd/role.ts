@@ -10,7 +10,7 @@ import { minorOf, versions } from '../../kube/versions.ts'
 import { originalsKept, type ReplacedFiles } from '../base/originals.ts'
 import { containerdConfig, schemaIn, trialScript } from './config.ts'
 import { dropIns } from './drop-ins.ts'
-import { certsFolder, otherRegistries, registries, registryFiles } from './registries.ts'
+import { certsFolder, otherRegistries, registries, registryFiles, upstreamNames } from './registries.ts'
 
 const { version } = versions.containerd
 const configFile = '/etc/containerd/config.toml'
@@ -18,7 +18,8 @@ const configFile = '/etc/containerd/config.toml'
 export const containerdFiles: ReplacedFiles = {
   role: 'containerd',
   paths: ['/etc/apt/sources.list.d/docker.sources', '/etc/apt/keyrings/docker.asc', configFile, ...registryFiles],
-  wasPlayed: `grep -qs '^# Schema [0-9], of containerd' ${configFile}`,
+  // Not config.toml, which goes with its package.
+  wasPlayed: upstreamNames.map(name => `[ -e ${certsFolder}/${name}/ca.crt ]`).join(' && '),
   // Containers keep running while containerd restarts.
   reload: 'if systemctl is-active --quiet containerd; then systemctl restart containerd; fi',
 }
@@ -46,7 +47,8 @@ export const containerd = defineRole({
   },
   resources: (given, view) => {
     const content = containerdConfig(version, given.config)
-    const config = file({ path: configFile, content, ...(given.config !== '' && { validate: trialScript(content) }) })
+    const validation = given.config !== '' && { validate: trialScript(content) }
+    const config = { ...file({ path: configFile, content, ...validation }), variable: 'containerd.config' }
     // Docker's package starts with a configuration that disables the CRI plugin. For `replaces`, see
     // debian/control of docker/containerd-packaging.
     const desired = { ...packageOf(view, 'containerd', 'containerd.io'), replaces: ['containerd', 'runc'] }

@@ -105,9 +105,16 @@ function exportsToNodes(
   others: Eventual<OtherClients>,
 ): readonly AnyResource[] {
   const options = exportOptions(uid, given)
-  const warnings = [...warnOfOpenings(path, options), ...warnOfObstacles(path, options, uid)]
+  const warnings = [
+    ...warnOfOpenings(path, options),
+    ...warnOfObstacles(path, options, uid),
+    ...warnOfClients(path, nodes),
+  ]
   return [
-    explained(nfsExport({ path, to: nodes, options, others }), options, [...warnings, ...warnOfClients(path, nodes)]),
+    {
+      ...explained(nfsExport({ path, to: nodes, options, others }), options, warnings),
+      variable: 'nfs-server.options',
+    },
     ...listClaimsFolders(view, path).map(folder => claimsExport(folder, nodes, others)),
     ...exports.flatMap(further => (further.to ? [] : furtherExport(further, nodes, uid, others))),
   ]
@@ -121,7 +128,7 @@ function furtherExport(
 ): AnyResource {
   const options = exportOptions(uid, given)
   const warnings = [...warnOfOpenings(path, options), ...warnOfClients(path, to)]
-  return explained(nfsExport({ path, to, options, others }), options, warnings)
+  return { ...explained(nfsExport({ path, to, options, others }), options, warnings), variable: 'nfs-server.exports' }
 }
 
 const warnOfClients = (path: string, to: Eventual<readonly string[]>): readonly string[] =>

@@ -153,7 +153,8 @@ step('without the settings, the lab is as it was', async () => {
 
 step('after the export has moved, the old one ends', async () => {
   lab.discard()
-  await lab.on('nfs', 'cp -a /mnt/nfs-share /srv/moved; touch /srv/moved/.keep')
+  await lab.kubectl('-n probe delete deployment/probe pvc/probe-claim pv/probe-volume')
+  await lab.on('nfs', 'cp -aT /mnt/nfs-share /srv/moved')
   await lab.extend({ vars: { 'nfs-server': { path: '/srv/moved' } } })
   await lab.succeed('up', '--yes')
   expect((await lab.on('nfs', 'cut -f 1 /var/lib/nfs/etab | sort -u')).trim()).toBe('/srv/moved')
