@@ -7,6 +7,7 @@ import { pickControlPlane } from '../../../kube/api/cluster.ts'
 import { softwareOf } from '../../../kube/lab-versions.ts'
 import { desiredVersion, pinnedVersion } from '../../../kube/source.ts'
 import { flannelOf, minorOf } from '../../../kube/versions.ts'
+import { exportOptions } from '../../../roles/nfs-server/export-options.ts'
 import { nfsServer } from '../../../roles/nfs-server/role.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
 import { hasCluster } from '../../inventory/own-roles.ts'
@@ -29,7 +30,13 @@ export function summarizeLab(run: Run): void {
     'cluster',
     `Kubernetes ${version} with ${runtime} and Flannel ${flannelOf(lab.source, versions.flannel)}`,
   )
-  const exports = view.lab.hostsOf('storage').map(host => `${host} exports ${view.lab.varsOf(host, nfsServer).path}`)
+  const exports = view.lab.hostsOf('storage').map(host => {
+    const { path, uid, options, exports } = view.lab.varsOf(host, nfsServer)
+    const folders = [{ path, options }, ...exports].map(({ path, options = [] }) =>
+      run.options.check ? `${path} (${exportOptions(uid, options).join()})` : path,
+    )
+    return `${host} exports ${folders.join(' and ')}`
+  })
   if (exports.length > 0) run.ending.summarize('storage', `${exports.join(', ')}; the nodes mount it with nfs-common`)
   const names = systemsIn(run).map(({ system }) => system.name)
   if (names.length > 0) run.ending.summarize('runs', names.join(', '))
