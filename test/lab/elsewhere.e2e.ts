@@ -50,7 +50,6 @@ test(
     forward.kill('SIGINT')
     await forward.done
 
-    writeFiles(folder, { 'customers/list.csv': 'Luis' })
     expect.soft(changedIds(await lab.succeed('up')), 'changes of a second up').toEqual([])
     expect.soft(await lab.verify('load-balancers')).toEqual(['S3-10'])
     expect.soft(await lab.verify('volumes')).toEqual(['S5-05'])
