@@ -1,12 +1,10 @@
-// The parts of earlier releases, in archives, caches and labs. They are fallbacks: this release cannot build them.
-import { existsSync, readFileSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+// The parts of earlier releases, in archives and caches. They are fallbacks: this release cannot build them.
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { readJson } from '../engine/state/atomic.ts'
-import { labLayout } from '../engine/state/layout.ts'
 import { imageId, type LabVersions } from '../kube/lab-versions.ts'
 import type { Contents } from './archive/format.ts'
-import { findPart, listKeptParts } from './lab-links.ts'
-import { type LabParts, partsFile, readLabParts, thisRelease } from './lab-parts.ts'
+import { type LabParts, thisRelease } from './lab-parts.ts'
 
 /** Parts and images that were made for each other. */
 export type PartSet = Pick<LabParts, 'release' | 'versions' | 'parts' | 'images'>
@@ -51,39 +49,6 @@ export const unrecordedSets = splitByVersion(
   Object.fromEntries(Object.entries(unrecorded.images).map(([id, tag]) => [id, { tag }])),
 )
 
-/**
- * The lab's record. That of a lab of those releases is inferred, with the parts that still exist. Static hosts exist
- * before their lab does, so only local hosts, a mirror or a registry show such a lab. Throws `parts-damaged`.
- */
-export function readOrInferParts(
-  cacheFolder: string,
-  stateFolder: string,
-  isLocal: boolean = existsSync(labLayout(stateFolder).network),
-): LabParts | undefined {
-  const record = readLabParts(stateFolder)
-  if (record) return record
-  const kept = listKeptParts(stateFolder)
-  const configuration = join(stateFolder, 'mirror', 'registry.json')
-  const served = existsSync(configuration) ? readFileSync(configuration, 'utf8') : undefined
-  const set = unrecordedSets.find(({ parts }) => served?.includes(`/${parts.registry}`)) ?? unrecordedSets[0]
-  // The kernel has another key if it was built from a substitute source.
-  const kernels = kept.filter(part => dirname(part) === 'kernel').map(part => ['kernel', part] as const)
-  const parts = [...Object.entries(set.parts), ...kernels].filter(([, part]) =>
-    findPart(cacheFolder, stateFolder, part),
-  )
-  const usesMirror = served !== undefined || kept.some(part => dirname(part) === 'apt')
-  const hasRegistry = existsSync(join(stateFolder, 'registry.json'))
-  if (!hasRegistry && !isLocal && !usesMirror) return undefined
-  return {
-    source: usesMirror ? 'mirror' : 'upstream',
-    versions: set.versions,
-    createdWith: unrecordedVersions,
-    parts: isLocal || usesMirror ? Object.fromEntries(parts) : {},
-    images: hasRegistry ? set.images : {},
-    officialImages: hasRegistry && !usesMirror ? { ingress: unrecordedTraefik } : {},
-  }
-}
-
 /** None if the archive is of a later or unknown release, whose parts may need other roles. */
 export function setsOfArchive({ steps, images, versions, release }: Contents): readonly PartSet[] {
   const tags = Object.fromEntries(images.map(({ name, tag }) => [imageId({ name, platform: 'linux/amd64' }), { tag }]))
@@ -100,13 +65,3 @@ export function readImportedSets(cacheFolder: string): readonly PartSet[] {
   const contents = readJson<Contents>(importedFile(cacheFolder))
   return contents ? setsOfArchive(contents) : []
 }
-
-/** Whether a lab may start although the current parts are not built. */
-export const hasEarlierParts = (cacheFolder: string, stateFolder: string): boolean =>
-  existsSync(partsFile(stateFolder)) ||
-  existsSync(importedFile(cacheFolder)) ||
-  Object.keys(readOrInferParts(cacheFolder, stateFolder)?.parts ?? {}).some(name => name.startsWith('host-image'))
-
-/** The disk images of those releases do not set up a persistent journal. */
-export const imageLacksJournal = (folder: string): boolean =>
-  unrecorded.steps[basename(dirname(folder))] === basename(folder)

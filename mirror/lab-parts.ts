@@ -63,6 +63,7 @@ type Selection = Partial<Pick<LabParts, 'parts' | 'versions'>>
 /** Holds the choice of a run. */
 interface Chooser {
   readonly inUse: Selection | undefined
+  readonly stored: LabParts | undefined
 }
 
 /** Providers and the mirror's servers know a lab only by its state folder. */
@@ -77,6 +78,10 @@ export function selectedParts(stateFolder: string): Selection | undefined {
   const chooser = choosers.get(stateFolder)
   return chooser ? chooser.inUse : readLabParts(stateFolder)
 }
+
+/** What the lab had before this run. */
+export const storedParts = (stateFolder: string): LabParts | undefined =>
+  choosers.get(stateFolder)?.stored ?? readLabParts(stateFolder)
 
 /** The folder of the lab's build of a step, or else of the current one. It may not exist. */
 export async function partFolder(cacheFolder: string, stateFolder: string, step: MirrorStep): Promise<string> {

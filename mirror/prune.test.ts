@@ -24,7 +24,7 @@ async function put(path: string, bytes = 10_000): Promise<string> {
   await writeFile(file, Buffer.alloc(bytes, 1))
   return file
 }
-const parts = () => findStaleParts(cache, [step])
+const parts = () => findStaleParts(cache, [step], [], () => undefined)
 const left = async (name: string) => (await readdir(join(cache, 'mirror', name))).sort()
 
 /** Starts a process that uses a file, as a host's kernel does. Its first output shows that it has opened the file. */

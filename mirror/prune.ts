@@ -4,10 +4,9 @@ import { readdir, readFile, readlink, rm } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { promisify } from 'node:util'
 import { checkpointsFolder, listCheckpoints, stateOfCheckpoint } from '../engine/state/layout.ts'
-import { readOrInferParts } from './earlier-parts.ts'
 import { debianGo, goCachesIn } from './go-toolchain.ts'
 import { listKeptParts } from './lab-links.ts'
-import { findPartsDamage } from './lab-parts.ts'
+import { findPartsDamage, type LabParts } from './lab-parts.ts'
 import type { MirrorStep } from './step.ts'
 import { folderOf, keyOf } from './step-key.ts'
 import { lockStep } from './step-lock.ts'
@@ -26,6 +25,8 @@ export interface StalePart {
 /** Suffixes of a step's files beside `KEY` itself. Not the lock: it is empty, and a process may be waiting for it. */
 const stepFilePattern = /^([0-9a-f]{16})(\.out|\.scratch|\.log)?$/
 
+type PartsReader = (stateFolder: string) => LabParts | undefined
+
 /**
  * Everything under `<cache>/mirror` that no current step would make. `labs` are state folders. Reads only; unknown
  * files are left out.
@@ -33,7 +34,8 @@ const stepFilePattern = /^([0-9a-f]{16})(\.out|\.scratch|\.log)?$/
 export async function findStaleParts(
   cacheFolder: string,
   steps: readonly MirrorStep[],
-  labs: readonly string[] = [],
+  labs: readonly string[],
+  readParts: PartsReader,
 ): Promise<readonly StalePart[]> {
   const root = join(cacheFolder, 'mirror')
   const current = new Set(await Promise.all(steps.map(async step => `${step.name}/${await keyOf(step, cacheFolder)}`)))
@@ -46,7 +48,7 @@ export async function findStaleParts(
       stale.set(name, [...(stale.get(name) ?? []), join(root, step, entry)])
     }
   }
-  const needed = new Map(labs.flatMap(lab => listNeededParts(cacheFolder, lab)))
+  const needed = new Map(labs.flatMap(lab => listNeededParts(lab, readParts)))
   const users = await foldersInUse([...stale.keys()].map(name => join(root, name)))
   return Promise.all(
     [...stale].map(async ([name, paths]) => {
@@ -57,19 +59,15 @@ export async function findStaleParts(
 }
 
 /** Each with the lab or checkpoint that needs it. A checkpoint whose record is damaged still has its links. */
-function listNeededParts(cacheFolder: string, lab: string): readonly (readonly [part: string, user: string])[] {
+function listNeededParts(lab: string, readParts: PartsReader): readonly (readonly [part: string, user: string])[] {
   const user = `the lab ${basename(lab)}`
+  const listPartsOf = (state: string) => [...Object.values(readParts(state)?.parts ?? {}), ...listKeptParts(state)]
   const ofCheckpoints = listCheckpoints(lab).flatMap(name => {
     const state = stateOfCheckpoint(join(checkpointsFolder(lab), name))
-    const parts = findPartsDamage(state) ? listKeptParts(state) : listPartsOf(cacheFolder, state)
+    const parts = findPartsDamage(state) ? listKeptParts(state) : listPartsOf(state)
     return parts.map(part => [part, `the checkpoint ${name} of ${user}`] as const)
   })
-  return [...ofCheckpoints, ...listPartsOf(cacheFolder, lab).map(part => [part, user] as const)]
-}
-
-function listPartsOf(cacheFolder: string, lab: string): readonly string[] {
-  const record = readOrInferParts(cacheFolder, lab)
-  return [...Object.values(record?.parts ?? {}), ...listKeptParts(lab)]
+  return [...ofCheckpoints, ...listPartsOf(lab).map(part => [part, user] as const)]
 }
 
 /** The caches of a Go that andamio has fetched. They only make a later compilation quicker. */

@@ -21,8 +21,8 @@ import type { AptOrigin, RegistryMirror, Source } from '../kube/source.ts'
 import { images } from '../kube/versions.ts'
 import type { Vendor } from './apt.ts'
 import { aptKey, mirrorArtifacts } from './artifacts.ts'
-import { readOrInferParts } from './earlier-parts.ts'
 import { parseImageReference } from './images/image.ts'
+import { storedParts } from './lab-parts.ts'
 import { pathOfPart } from './step-key.ts'
 
 export interface ServeOptions {
@@ -190,6 +190,6 @@ export async function mirrorSource(options: ServeOptions): Promise<Source> {
 async function findSignedRepository({ cacheFolder, stateFolder }: ServeOptions): Promise<string> {
   const { aptRoot } = await mirrorArtifacts(cacheFolder, stateFolder)
   if (existsSync(aptRoot)) return aptRoot
-  const apt = readOrInferParts(cacheFolder, stateFolder)?.parts.apt
+  const apt = storedParts(stateFolder)?.parts.apt
   return apt ? pathOfPart(cacheFolder, apt) : aptRoot
 }

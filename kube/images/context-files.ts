@@ -19,7 +19,7 @@ export const editorFile =
 export interface ContextFolder {
   readonly folder: string
   readonly dockerfile: string
-  /** Lists what the tags of releases up to 0.9.0 cover. See kept-tags.ts. */
+  /** Lists what the tags of releases up to 0.9.0 cover. See lab/migrations. */
   readonly withOwnFiles?: boolean
 }
 

@@ -130,7 +130,7 @@ const build = (more: Partial<ImageBuild> = {}) =>
   buildContext({ name: 'demo', folder, dockerfile: join(folder, 'docker/web'), ...more }, 'linux/amd64')
 
 test('the tag that release c265968 gave is still known', () => {
-  expect(read().tagWithoutModes).toBe('16972cf20594effe')
+  expect(read().tagWith?.()).toBe('16972cf20594effe')
 })
 
 test.each([
@@ -159,8 +159,8 @@ test("the umasks 022 and 002 give a user's image the same tag, which is the earl
     return build()
   }
   const [first, second] = [buildWith(0o022), buildWith(0o002)]
-  expect([second.tag, first.tagWithUmask]).toEqual([first.tag, first.tag])
-  expect(second.tagWithUmask).not.toBe(first.tag)
+  expect([second.tag, first.tagWith?.(mode => mode & 0o7777)]).toEqual([first.tag, first.tag])
+  expect(second.tagWith?.(mode => mode & 0o7777)).not.toBe(first.tag)
 })
 
 test.each<[string, (mode: number) => number]>([

@@ -33,10 +33,8 @@ export interface ImageContext extends ImageSource, ImageBuild {
   readonly tag: string
   /** Set if `tag` is that of an earlier build, which the lab keeps: the tag that these sources would get. */
   readonly currentTag?: string
-  /** Set for a user's image: the tag that releases up to 0.8.0 gave to these sources, whatever their modes. */
-  readonly tagWithoutModes?: string
-  /** Set for a user's image: the tag that releases up to 0.9.0 gave, for which the umask counted. */
-  readonly tagWithUmask?: string
+  /** Set for a user's image: its tag with the modes that `adjust` returns, or else without modes. */
+  readonly tagWith?: (adjust?: (mode: number) => number) => string
   /** Set for a user's image: a hash of its Dockerfile and its files, as they were read for the tag. */
   readonly sourcesHash?: string
   /** Set if this build needs a download: the build that a lab gets without it. See released.ts. */
@@ -181,17 +179,15 @@ function addTag(context: Omit<ImageContext, 'tag'>, extraInputs: readonly string
   for (const entry of fingerprints.values()) hash.update(entry)
   const recipes = bases.flatMap(({ reference }) => findMirrorBaseImage(reference) ?? []).flatMap(recipeOf)
   for (const part of [...extraInputs, ...recipes]) hash.update(JSON.stringify([part]))
-  const tag = hash.copy().digest('hex').slice(0, 16)
-  if (isBundled(folder)) return { ...context, tag }
+  if (isBundled(folder)) return { ...context, tag: hash.digest('hex').slice(0, 16) }
   const modes = listHashed(context)
     .map(path => lstatSync(path))
     .map(stats => (stats.isSymbolicLink() ? undefined : stats.mode))
-  function tagWith(adjust: (mode: number) => number): string {
-    const text = modes.map(mode => JSON.stringify([mode === undefined ? 'link' : adjust(mode)])).join('')
+  function tagWith(adjust?: (mode: number) => number): string {
+    const text = adjust ? modes.map(mode => JSON.stringify([mode === undefined ? 'link' : adjust(mode)])).join('') : ''
     return hash.copy().update(text).digest('hex').slice(0, 16)
   }
-  const tags = { tag: tagWith(modeInImage), tagWithUmask: tagWith(mode => mode & 0o7777), tagWithoutModes: tag }
-  return { ...context, ...tags, sourcesHash: hashSources(fingerprints, context) }
+  return { ...context, tag: tagWith(modeInImage), tagWith, sourcesHash: hashSources(fingerprints, context) }
 }
 
 const readFingerprints = ({ folder, files }: Omit<ImageContext, 'tag'>): ReadonlyMap<string, string> =>

@@ -35,7 +35,7 @@ const buildLog = z.object({
    * together.
    */
   backups: z.record(z.string(), z.array(z.string())).default({}),
-  /** The user's images by name: the tag that the lab has, and the tag that its sources had. See kept-tags.ts. */
+  /** The user's images by name: the tag that the lab has, and the tag that its sources had. See lab/migrations. */
   current: z
     .record(z.string(), z.object({ tag: z.string(), sources: z.string(), withoutOwnFiles: z.boolean().optional() }))
     .optional(),

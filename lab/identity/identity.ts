@@ -5,7 +5,6 @@ import { AndamioError, exitCode } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { requireConsent } from '../../engine/play/consent/consent.ts'
-import { lockLab } from '../../engine/play/locks/lab-lock.ts'
 import { isRoot } from '../../engine/process/identity.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
 import type { Emit } from '../../engine/report/events.ts'
@@ -14,6 +13,7 @@ import { refuseUnreadable, stateFolder } from '../../engine/state/folders.ts'
 import { refuseLaterFormat } from '../../engine/state/format.ts'
 import { identityFileName, labLayout } from '../../engine/state/layout.ts'
 import { displayPath } from '../../engine/state/text-file.ts'
+import { moveToOwnFolder, separateLabs } from '../migrations/01-shared-folder.ts'
 import { pathOf } from './project.ts'
 import {
   describeLab,
@@ -51,10 +51,7 @@ export async function identifyLab(search: Search): Promise<Identity> {
   const region = lab.settings.region as string | undefined
   await refuseUnreadable(stateFolder(name))
   for (const key of listKeys()) if (key.split('.')[0] === name) refuseLaterFormat(stateFolder(key))
-  if (mode === 'exact') await separateUnrecordedLab(search)
-  for (const stored of listLabsNamed(name)) {
-    if (readLabs(stored.key)[0]?.provider !== stored.provider) await moveToOwnFolder(stored, emit)
-  }
+  await separateLabs(lab, emit, mode === 'exact' ? search.dockerAt : undefined)
   const sameNameLabs = listLabsNamed(name)
   const candidates = sameNameLabs.filter(one => one.provider === provider && (one.region ?? region) === region)
   let found = candidates[0]
@@ -97,35 +94,6 @@ async function findByPlace(
     if (await (await providerAt(stateFolder(lab.key))).hasResources?.()) return lab
   }
   return undefined
-}
-
-/** Moves an unrecorded second lab out of an earlier release's folder, so that `down` does not delete its keys. */
-async function separateUnrecordedLab({ lab: { name, provider }, dockerAt, emit }: Search): Promise<void> {
-  const folder = stateFolder(name)
-  if (!['local', 'vagrant'].includes(provider) || readLabRecord(folder)) return
-  const [owner, ...guests] = readLabs(name)
-  if (owner?.provider !== provider || guests.length > 0) return
-  const { findUnrecordedLab } = await import('./shared-folder.ts')
-  const hidden = await findUnrecordedLab(folder, await dockerAt(folder))
-  if (hidden) await moveToOwnFolder({ ...owner, provider: hidden }, emit)
-}
-
-async function moveToOwnFolder(guest: StoredLab, emit: Emit): Promise<StoredLab> {
-  const { moveOut } = await import('./shared-folder.ts')
-  const lock = await lockLab(stateFolder(guest.key), 'migration')
-  try {
-    const [owner = guest] = readLabs(guest.key)
-    const key = moveOut(guest, owner)
-    const drill = join(stateFolder(owner.key), 'drill.json')
-    const text =
-      `The labs ${describeLab(owner)} and ${describeLab(guest)} shared a state folder. The second now has ` +
-      `${stateFolder(key)}. Run up for each, which updates its client configuration files.` +
-      (existsSync(drill) ? ` If the active drill is on the second, move ${drill} there.` : '')
-    emit({ type: 'notice', level: 'warning', text })
-    return { ...guest, key }
-  } finally {
-    await lock.release()
-  }
 }
 
 /** Records which lab owns the folder, before anything else is written there. The caller holds the lab's lock. */

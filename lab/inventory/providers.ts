@@ -43,7 +43,7 @@ async function localProvider(context: ProviderContext): Promise<Provider> {
   ] = await Promise.all([
     import('../../providers/local/provider.ts'),
     import('../../mirror/lab-parts.ts'),
-    import('../../mirror/earlier-parts.ts'),
+    import('../migrations/02-parts-record.ts'),
     import('../../mirror/image-versions.ts'),
     import('../../mirror/kernel.ts'),
     import('../../mirror/qemu-kernel.ts'),

@@ -20,7 +20,6 @@ import { etcdRestoredFact } from '../../kube/backup/webhooks.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
 import { buildEnvironmentFact } from '../../kube/images/build.ts'
 import { builtNamesFact, earlierNamesFact } from '../../kube/images/built-names.ts'
-import { buildLogFact } from '../../kube/images/kept-tags.ts'
 import { loadedImagesFact } from '../../kube/images/loaded.ts'
 import { mixedBuildsFact } from '../../kube/images/mixed-builds.ts'
 import { platformFact } from '../../kube/images/platform.ts'
@@ -40,6 +39,7 @@ import { hostsStayFact } from '../../roles/base/originals.ts'
 import { resolverFact } from '../../roles/base/resolver.ts'
 import { localHostsFact } from '../../roles/containerd/drop-ins.ts'
 import { builderFact } from '../../roles/images/builder.ts'
+import { keptTagFact } from '../../roles/images/role.ts'
 import { healthOnlyFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { announcesDefaultRangeFact, hasOwnNetwork } from '../../systems/metallb/pool.ts'
@@ -49,9 +49,9 @@ import { adviseRecovery } from '../commands/status/recovery.ts'
 import type { WatchRound } from '../commands/up/watch.ts'
 import { buildOf, locateLab } from '../identity/locate.ts'
 import { providerFor } from '../inventory/providers.ts'
+import { keepUserImages } from '../migrations/03-image-tags.ts'
 import { credentialFacts } from '../steps/access/credentials.ts'
 import { recoverCheckpoints } from '../steps/hosts/state-folder.ts'
-import { keepUserImages } from '../steps/sources/kept-images.ts'
 import { withLabParts } from '../steps/sources/parts.ts'
 import { fillsExportFact } from '../steps/storage/export-move.ts'
 import { foldNewParts } from './fold-rule.ts'
@@ -81,7 +81,7 @@ const labFacts = [
   loadedImagesFact,
   builtNamesFact,
   earlierNamesFact,
-  buildLogFact,
+  keptTagFact,
   mixedBuildsFact,
 ]
 
@@ -128,7 +128,7 @@ export async function runPlaybook(invocation: Invocation, steps: StepsOfRun): Pr
         steps: [
           recoverCheckpoints(mayChange && !options.check),
           keepUserImages({ isUpdate: mode.isUpdate === true }),
-          ...withLabParts([...loaded.prelude, ...loaded.steps]),
+          ...withLabParts([...loaded.prelude, ...loaded.steps], mayChange && !options.check),
         ],
         exclusive: mayChange,
         report: mode.report,

@@ -7,7 +7,7 @@ import { commandFor } from '../../engine/inventory/command-for.ts'
 import { writePrivateFile } from '../../engine/pki/authority.ts'
 import type { Run } from '../../engine/play/run/run.ts'
 import { readStored } from '../../engine/state/atomic.ts'
-import { type Fault, type HostFault, isFault } from '../../kube/faults/faults.ts'
+import { endsAtBoot, type Fault, type HostFault, isFault } from '../../kube/faults/faults.ts'
 
 export interface DrillRecord {
   readonly name: string
@@ -46,6 +46,9 @@ export async function readDrillRecord(run: LabContext): Promise<DrillRecord | un
     next: `Delete it, then repair the lab by hand: ${commandFor(run.lab, 'status')} shows what is broken.`,
   })
 }
+
+export const listFaultsEndingAtBoot = ({ faults }: DrillRecord, hosts: readonly string[]): readonly HostFault[] =>
+  faults.filter(endsAtBoot).filter(({ host }) => hosts.includes(host))
 
 export const endDrillHint = ({ lab }: LabContext): string =>
   `After your repair: ${commandFor(lab, 'drill', 'judge')}\nTo give up: ${commandFor(lab, 'drill', 'undo')}`

@@ -2,6 +2,7 @@ import { relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
+import { defineFact } from '../../engine/play/roles/fact.ts'
 import { defineRole, type RoleView } from '../../engine/play/roles/role.ts'
 import type { Run } from '../../engine/play/run/run.ts'
 import { sharedTarget } from '../../engine/play/steps/hosts.ts'
@@ -9,7 +10,6 @@ import { buildEnvironmentFact } from '../../kube/images/build.ts'
 import { hasCode } from '../../kube/images/build-failures.ts'
 import { type ImageContext, imageContext } from '../../kube/images/context.ts'
 import { image, imageReference, labImageRegistry, selectImageRegistry } from '../../kube/images/image.ts'
-import { buildLogFact, chooseTag } from '../../kube/images/kept-tags.ts'
 import { isLabImage, loadedImagesFact } from '../../kube/images/loaded.ts'
 import { avoidMixedTag, isMixed, mixedBuildsFact } from '../../kube/images/mixed-builds.ts'
 import { platformFact } from '../../kube/images/platform.ts'
@@ -17,7 +17,7 @@ import { releasedBuildOf } from '../../kube/images/released.ts'
 import { noSecretRules, secretRulesFact } from '../../kube/images/secret-files.ts'
 import { areBuildsUntrusted } from '../../kube/images/store.ts'
 import { imageId, type LabSoftware, softwareOf } from '../../kube/lab-versions.ts'
-import { type BuildLog, uploadRemovalFact } from '../../kube/registry/builds.ts'
+import { uploadRemovalFact } from '../../kube/registry/builds.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { assignBuiltNames, type BuiltNames, systemImages } from '../../kube/systems/images.ts'
 import { selectedApp, systemsOf } from '../../kube/systems/system.ts'
@@ -108,24 +108,15 @@ export function withRecordedTag(recorded: LabSoftware['images'], context: ImageC
   return sources === context.tag ? { ...context, tag, currentTag: context.tag } : context
 }
 
-function asInLab(view: RoleView, context: ImageContext): ImageContext {
+/** Returns the tag that the lab has for the sources of a user's image. It has no value in an update. */
+export const keptTagFact = defineFact<(image: ImageContext) => string>('kept tag')
+
+export function asInLab(view: RoleView, context: ImageContext): ImageContext {
   if (isRecordable(view, context)) return withRecordedTag(softwareOf(view).images, context)
-  if (!context.tagWithoutModes) return context
-  const log = view.lab.fact(buildLogFact).value
-  const build = { ...context, tag: log ? chooseTag(log, context) : context.tag }
+  if (!context.tagWith) return context
+  const build = { ...context, tag: view.lab.fact(keptTagFact).value?.(context) ?? context.tag }
   return { ...context, tag: avoidMixedTag(view.lab.fact(mixedBuildsFact).value ?? [], build) }
 }
-
-/** The user's images, as the build log records them. */
-export const describeUserImages = (view: RoleView): NonNullable<BuildLog['current']> =>
-  Object.fromEntries(
-    systemImages(systemsOf(view), platformOf(view), selectedApp(view))
-      .filter(({ context }) => context.tagWithoutModes)
-      .map(({ context }) => [
-        context.name,
-        { tag: asInLab(view, context).tag, sources: context.tag, withoutOwnFiles: true },
-      ]),
-  )
 
 /** Name by which the lab's pods pull an image. */
 export const referenceOf = (view: RoleView, context: ImageContext): string =>

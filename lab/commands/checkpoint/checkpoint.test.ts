@@ -14,6 +14,7 @@ import { labLayout, listCheckpoints } from '../../../engine/state/layout.ts'
 import { write, writeFiles } from '../../../engine/testing/files.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
+import { readLabParts } from '../../../mirror/lab-parts.ts'
 import { findStaleParts } from '../../../mirror/prune.ts'
 import { CheckpointStore } from '../../state/checkpoint-store/store.ts'
 import { writeEncryptedFile } from '../../testing/backups.ts'
@@ -183,7 +184,9 @@ test('mirror --prune keeps the recorded parts of a checkpoint', async () => {
   for (const path of ['kept', 'parts.json', 'checkpoints/día-1/state/kept'])
     rmSync(join(state, path), { recursive: true })
   mkdirSync(join(home, 'mirror', kernel), { recursive: true })
-  expect(await findStaleParts(home, [], [state])).toMatchObject([{ usedBy: 'the checkpoint día-1 of the lab rewind' }])
+  expect(await findStaleParts(home, [], [state], readLabParts)).toMatchObject([
+    { usedBy: 'the checkpoint día-1 of the lab rewind' },
+  ])
 })
 
 /** Gives the host `a` a process, and returns a function that tells whether it lives. */
@@ -295,7 +298,9 @@ test('a checkpoint with a damaged parts.json is unusable, and does not stop mirr
   write(file, readFileSync(file, 'utf8').replace('{', '['))
   expect(await run('checkpoint')).toMatch(/^0 .*unusable: parts.json is damaged/)
   mkdirSync(join(home, 'mirror', kernel), { recursive: true })
-  expect(await findStaleParts(home, [], [state])).toMatchObject([{ name: kernel, usedBy: expect.any(String) }])
+  expect(await findStaleParts(home, [], [state], readLabParts)).toMatchObject([
+    { name: kernel, usedBy: expect.any(String) },
+  ])
 })
 
 test("a checkpoint has the drill's faults that its start must inject again", async () => {

@@ -11,14 +11,14 @@ import type { Change, HostLoss, Notice } from '../../../engine/report/events.ts'
 import { formatNameRanges, formatSize, labelLab } from '../../../engine/report/text.ts'
 import { operator } from '../../../engine/resource/resource.ts'
 import { task } from '../../../engine/resource/task.ts'
-import { cacheFolder } from '../../../engine/state/folders.ts'
 import { freeBytesAt } from '../../../engine/state/free-space.ts'
 import { checkpointsFolder, foldersIn, labLayout } from '../../../engine/state/layout.ts'
 import { decodeTextFile } from '../../../engine/state/text-file.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
 import { pinnedVersion } from '../../../kube/source.ts'
-import { findPartsDamage, readLabParts, writeLabParts } from '../../../mirror/lab-parts.ts'
+import { findPartsDamage, readLabParts } from '../../../mirror/lab-parts.ts'
 import { isHostRunning } from '../../../providers/local/host-process.ts'
+import { migrateSavedDrill } from '../../migrations/04-drill-faults.ts'
 import { type CopyOptions, findSymbolicLink, measureState } from '../../state/checkpoint-store/state-copy.ts'
 import {
   CheckpointStore,
@@ -32,7 +32,7 @@ import { hasWarning, remindOfUnfinished } from '../../state/unfinished.ts'
 import { storeProtection } from '../../steps/hosts/protect.ts'
 import { partsOfRun } from '../../steps/sources/parts.ts'
 import { describeAge, listAncestorBackups, rewriteHistory } from '../backup/history.ts'
-import { adoptSavedDrill, suspendDrill } from './drill-faults.ts'
+import { suspendDrill } from './drill-faults.ts'
 import { confirmEndedPods } from './ended-pods.ts'
 import { findBootBlocker, powerOff, requireStartable, shutDown, start } from './power.ts'
 import { listWorkingParts, requestsPart } from './working-parts.ts'
@@ -109,7 +109,6 @@ async function save(run: Run, store: CheckpointStore, name: string): Promise<voi
   const blocker = findBootBlocker(run, running)
   if (blocker) throw new AndamioError(blocker)
   await confirmEndedPods(run, listRunning(hosts))
-  await recordInferredParts(run)
   const [working, backups] = [await listWorkingParts(run), await listAncestorBackups(run)]
   await suspendDrill(run, listRunning(hosts))
 
@@ -190,13 +189,6 @@ function listHostsWithDisk(stateFolder: string): readonly string[] {
   return foldersIn(layout.hosts).filter(host => existsSync(layout.host(host).disk))
 }
 
-/** A lab of a release up to 0.6.0 has no record of its parts, and they cannot be inferred after an update. */
-async function recordInferredParts(run: Run): Promise<void> {
-  const { stored } = partsOfRun(run)
-  if (stored && !run.options.check && !readLabParts(run.stateFolder))
-    await writeLabParts(cacheFolder(), run.stateFolder, stored)
-}
-
 async function revert(run: Run, store: CheckpointStore, name: string): Promise<void> {
   const { lab, options } = run
   refuseLinkedStore(run)
@@ -215,7 +207,8 @@ async function revert(run: Run, store: CheckpointStore, name: string): Promise<v
   })
 
   const history = await rewriteHistory(run, manifest)
-  const draft = await copyDisks(run, copying => store.draftRevert(name, copying, history))
+  const drill = await migrateSavedDrill({ lab, stateFolder: store.stateOf(name) }, listRunning(manifest.hosts))
+  const draft = await copyDisks(run, copying => store.draftRevert(name, copying, { ...history, ...drill }))
   let outcome = 'The revert was not completed.'
   remindIfEndedEarly(run, () => outcome)
   try {
@@ -229,7 +222,6 @@ async function revert(run: Run, store: CheckpointStore, name: string): Promise<v
         await draft?.commit()
         outcome = `All disks are back at ${saved}.`
         partsOfRun(run).reload()
-        await adoptSavedDrill(run, listRunning(manifest.hosts))
       },
     )
   } finally {

@@ -1,9 +1,11 @@
 import { expect, test } from 'vitest'
 import { drill } from '../../../course/commands/drill/drill.ts'
 import { type Answer, present, unknown } from '../../../engine/resource/resource.ts'
+import { writeFiles } from '../../../engine/testing/files.ts'
+import { migrateSavedDrill } from '../../migrations/04-drill-faults.ts'
 import { writeDrillRecord } from '../../state/drill-record.ts'
 import { FakeLab } from '../../testing/fake-lab.ts'
-import { adoptSavedDrill, resumeDrill, suspendDrill } from './drill-faults.ts'
+import { resumeDrill, suspendDrill } from './drill-faults.ts'
 
 const hosts = ['cp', 'worker1', 'worker2']
 const injections = ['worker1: systemctl stop kubelet', 'worker2: sysctl -qw net.ipv4.ip_forward=0']
@@ -34,7 +36,7 @@ test.each([
 ])('faults %s', async (_, answer, running, expected) => {
   const { run, commands } = await startDrill(answer)
   await suspendDrill(run, running)
-  await adoptSavedDrill(run, running)
+  expect(await migrateSavedDrill(run, running)).toEqual({})
   await resumeDrill(run, async () => expect(commands).toEqual([]))
   await resumeDrill(run)
   expect(commands).toEqual(expected)
@@ -42,7 +44,7 @@ test.each([
 
 test('a checkpoint of 0.7.0 gets its faults back', async () => {
   const { run, commands } = await startDrill()
-  await adoptSavedDrill(run, hosts)
+  writeFiles(run.stateFolder, await migrateSavedDrill(run, hosts))
   await resumeDrill(run)
   expect(commands).toEqual(injections)
 })

@@ -1,8 +1,13 @@
 // A boot repairs some faults. That is fair if the student reboots, but a checkpoint's restart must leave the drill as
 // it was. The drill's record notes these faults, so they go into the checkpoint and survive an interruption.
 import type { Run } from '../../../engine/play/run/run.ts'
-import { endsAtBoot, type HostFault, injectFaults, isAnyFaultActive } from '../../../kube/faults/faults.ts'
-import { type DrillRecord, readDrillRecord, writeDrillRecord } from '../../state/drill-record.ts'
+import { injectFaults, isAnyFaultActive } from '../../../kube/faults/faults.ts'
+import {
+  type DrillRecord,
+  listFaultsEndingAtBoot,
+  readDrillRecord,
+  writeDrillRecord,
+} from '../../state/drill-record.ts'
 
 /** An unreadable record is part of the lab as it is. `drill` reports it. */
 const readRecord = async (run: Run): Promise<DrillRecord | undefined> =>
@@ -12,20 +17,11 @@ const readRecord = async (run: Run): Promise<DrillRecord | undefined> =>
 export async function suspendDrill(run: Run, hosts: readonly string[]): Promise<void> {
   const record = await readRecord(run)
   if (!record || record.suspended?.length) return
-  const present = listFaultsOn(record, hosts).map(async fault =>
+  const present = listFaultsEndingAtBoot(record, hosts).map(async fault =>
     (await isAnyFaultActive(run, [fault]).catch(() => true)) ? [fault] : [],
   )
   await writeDrillRecord(run, { ...record, suspended: (await Promise.all(present)).flat() })
 }
-
-/** After a revert. Release 0.7.0 noted nothing, so its checkpoints have the faults of all hosts that ran at the save. */
-export async function adoptSavedDrill(run: Run, hosts: readonly string[]): Promise<void> {
-  const record = await readRecord(run)
-  if (record && !record.suspended) await writeDrillRecord(run, { ...record, suspended: listFaultsOn(record, hosts) })
-}
-
-const listFaultsOn = ({ faults }: DrillRecord, hosts: readonly string[]): readonly HostFault[] =>
-  faults.filter(endsAtBoot).filter(({ host }) => hosts.includes(host))
 
 /** Injects the noted faults of running hosts again, once `awaitHosts` has returned. */
 export async function resumeDrill(run: Run, awaitHosts?: (hosts: readonly string[]) => Promise<void>): Promise<void> {

@@ -14,6 +14,7 @@ import { describeOrigins, findOrigins, withoutDownloads } from '../../../mirror/
 import type { MirrorStep } from '../../../mirror/step.ts'
 import { firstLabSteps, stepsOfAllVersions } from '../../../mirror/steps.ts'
 import { listKeys } from '../../identity/record.ts'
+import { readOrInferParts } from '../../migrations/02-parts-record.ts'
 import type { Call } from '../command.ts'
 
 export async function manageMirror(call: Call): Promise<number> {
@@ -55,12 +56,9 @@ async function reportMissing(): Promise<number> {
 }
 
 async function prune(check: boolean): Promise<number> {
+  const labs = listKeys().map(key => stateFolder(key))
   const parts = [
-    ...(await findStaleParts(
-      cacheFolder(),
-      stepsOfAllVersions,
-      listKeys().map(key => stateFolder(key)),
-    )),
+    ...(await findStaleParts(cacheFolder(), stepsOfAllVersions, labs, lab => readOrInferParts(cacheFolder(), lab))),
     ...(await findGoCaches(cacheFolder())),
   ]
   const unused = parts.filter(({ usedBy }) => usedBy === undefined)

@@ -5,7 +5,7 @@ export default {
   examples: ['                      the lab of the default inventory', '--inventory my.yaml   of another inventory'],
   exits: [0, 64, 65, 69, 70, 130],
   async run({ onLab }) {
-    const { remindOfDefects } = await import('../../steps/sources/defects.ts')
+    const { remindOfDefects } = await import('../../migrations/06-known-defects.ts')
     const { status } = await import('./status.ts')
     return onLab({ readOnly: true, patienceSeconds: 3 }, lab => [
       remindOfDefects(),

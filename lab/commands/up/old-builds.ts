@@ -1,8 +1,6 @@
 // Garbage collection of old builds. It runs after every tenth push, and when the registry's disk is nearly full.
 
-import { isDeepStrictEqual } from 'node:util'
 import { AndamioError } from '../../../engine/errors.ts'
-import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { stopIfFailed } from '../../../engine/play/ending/stop.ts'
 import { playList } from '../../../engine/play/plays/play-roles.ts'
 import { defineStep, type Step, withPlay } from '../../../engine/play/plays/step.ts'
@@ -13,7 +11,6 @@ import { task } from '../../../engine/resource/task.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
-import { buildLogFact, hasUnknownModes } from '../../../kube/images/kept-tags.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import {
   type Build,
@@ -29,9 +26,10 @@ import {
 } from '../../../kube/registry/builds.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { registry } from '../../../kube/registry/target.ts'
-import { describeUserImages, imagesForLab } from '../../../roles/images/role.ts'
+import { imagesForLab } from '../../../roles/images/role.ts'
 import { manifestObjects } from '../../../roles/manifests/role.ts'
 import { registry as registryRole } from '../../../roles/registry/role.ts'
+import { storeKeptTags } from '../../migrations/03-image-tags.ts'
 import { hasChangedLab } from '../../steps/cluster/network-repair.ts'
 import { isRestore } from '../../steps/storage/export-move.ts'
 import { tryReadOn } from '../../steps/storage/host-data.ts'
@@ -79,7 +77,7 @@ export const removeOldBuilds = (): Step =>
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
-      await recordUserImages(run)
+      await storeKeptTags(run)
       // Builds pushed by a restore leave the log and are never collected, because the backup may need them again.
       if (isRestore(run) && !run.options.check)
         return updateBuildLog(run.stateFolder, ({ builds }) => ({ builds: withoutCurrent(run, builds) }))
@@ -91,26 +89,6 @@ export const removeOldBuilds = (): Step =>
         await collectGarbage(run)
     },
   })
-
-/** From now on, a changed mode gives a new image even if the lab has kept one of an earlier release. */
-async function recordUserImages(run: Run): Promise<void> {
-  if (run.hosts.isPartial || run.options.onlyRoles) return
-  const { builds, current = {} } = await readBuildLog(run.stateFolder)
-  const view = run.view(registry.name)
-  const known = view.lab.fact(buildLogFact).value
-  if (builds.length === 0 && !known?.builds.length) return
-  const names = imagesForLab(view).flatMap(image => (known && hasUnknownModes(known, image) ? image.name : []))
-  if (names.length > 0) {
-    const { inventory, isImplied } = run.lab.asked ?? {}
-    const update = commandFor({ asked: { inventory, isImplied } }, 'up', '--update')
-    run.ending.warn(
-      `An earlier release has built ${names.join(', ')}, and did not record the modes of the files. If you have changed a mode since then, build again: ${update}`,
-    )
-  }
-  if (run.options.check) return
-  const next = { ...current, ...describeUserImages(view) }
-  if (!isDeepStrictEqual(next, current)) await updateBuildLog(run.stateFolder, () => ({ current: next }))
-}
 
 const hasCollected = (run: Run): boolean => run.results.changedOn(registry.name).has(keyOf(collection))
 

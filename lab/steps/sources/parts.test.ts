@@ -3,6 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import fs, { cpSync, existsSync, mkdirSync, rmSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { hashOfFile } from '../../../engine/archive/hash-of-file.ts'
 import type { LabHosts } from '../../../engine/inventory/lab.ts'
@@ -32,7 +33,8 @@ import { mirrorSteps, stepsOfAllVersions } from '../../../mirror/steps.ts'
 import { buildOptions } from '../../../mirror/testing/fixtures.ts'
 import { imageOf } from '../../../roles/images/role.ts'
 import { systems } from '../../inventory/lab-systems.ts'
-import { remindOfDefects } from './defects.ts'
+import { readOrInferParts } from '../../migrations/02-parts-record.ts'
+import { remindOfDefects } from '../../migrations/06-known-defects.ts'
 import { mirror, planMirror } from './mirror.ts'
 import { keepVersionOfBackup, recordParts, recordUpgrade, withLabParts } from './parts.ts'
 import { requestUpdate } from './update.ts'
@@ -101,12 +103,15 @@ async function up(scene: Scene = {}) {
     seen.kubelet = packageOf(run.view('cp'), 'kubernetes', 'kubelet').version
     seen.probe = imageOf(run, 'probe').replace(/.*:/, '')
   })
-  const { exit, events } = await performSteps(withLabParts([...before, mirror(), look, ...after, remindOfDefects()]), {
-    lab,
-    provider: async () => ({ ...strictProvider({ cp: host }), stop: () => new Map() }),
-    options: { check, yes },
-    known,
-  })
+  const { exit, events } = await performSteps(
+    withLabParts([...before, mirror(), look, ...after, remindOfDefects()], !check),
+    {
+      lab,
+      provider: async () => ({ ...strictProvider({ cp: host }), stop: () => new Map() }),
+      options: { check, yes },
+      known,
+    },
+  )
   const changes = events.flatMap(event => (event.type === 'resource.end' ? event.changes : []))
   const text = events.flatMap(event => (event.type === 'notice' ? event.text : [])).join('\n')
   const failure = events.flatMap(event => (event.type === 'run.end' && event.failure) || [])[0]
@@ -254,9 +259,9 @@ describe('a lab of a release that recorded no parts', () => {
     const other = await up({ ...isNew, lab: { ...labWith(), name: 'other' }, before: [compile] })
     expect(other).toMatchObject({ kubelet: `${currentVersions.kubernetes}-*`, probe: currentProbe, text: noAdvice })
     const listUnused = async (...labs: string[]) =>
-      (await findStaleParts(cacheFolder(), stepsOfAllVersions, labs)).flatMap(({ name, usedBy }) =>
-        usedBy ? [] : name,
-      )
+      (
+        await findStaleParts(cacheFolder(), stepsOfAllVersions, labs, lab => readOrInferParts(cacheFolder(), lab))
+      ).flatMap(({ name, usedBy }) => (usedBy ? [] : name))
     expect(await listUnused(stateFolder('other'))).toContain(oldKernel)
     expect(await listUnused(state())).toEqual([])
     await up()
@@ -334,6 +339,12 @@ describe('a new lab', () => {
     expect((await up({ ...scene, lab })).changed, "the inventory's archive is imported").toEqual(['images'])
     addImage('beforeAnEdit')
     expect((await up(scene)).probe).toBe(currentProbe)
+  })
+
+  test('with an archive that the code of 3b60f18 has written, which names no versions', async () => {
+    const archive = fileURLToPath(new URL('../../migrations/fixtures/mirror-3b60f18.tar', import.meta.url))
+    const lab = { ...labWith(), mirror: { archive, sha256: await hashOfFile(archive, 'sha256', 'hex') } }
+    expect(await up({ ...isNew, lab })).toMatchObject({ exit: 0, kubelet: '1.36.3-*' })
   })
 
   test.each([

@@ -11,11 +11,12 @@ import { sh } from '../../../engine/shell/sh.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
 import { surveyFact } from '../../../kube/control-plane/survey.ts'
 import { ImageCache } from '../../../kube/images/image-cache.ts'
+import { mixedBuildsFact } from '../../../kube/images/mixed-builds.ts'
 import { currentVersions, imageId, type LabSoftware, softwareFact, softwareOf } from '../../../kube/lab-versions.ts'
+import { readBuildLog } from '../../../kube/registry/builds.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { pinnedVersion } from '../../../kube/source.ts'
 import { kubernetesMinors, minorOf, mirroredPatches } from '../../../kube/versions.ts'
-import { readOrInferParts } from '../../../mirror/earlier-parts.ts'
 import {
   followChoice,
   type LabParts,
@@ -27,6 +28,7 @@ import {
 import { kernelSteps } from '../../../mirror/steps.ts'
 import { imagesForLab } from '../../../roles/images/role.ts'
 import { registry } from '../../../roles/registry/role.ts'
+import { readOrInferParts, storeInferredParts } from '../../migrations/02-parts-record.ts'
 
 type PartsInUse = LabSoftware & Partial<Pick<LabParts, 'parts'>>
 
@@ -81,7 +83,7 @@ class PartsChoice {
   /** After a revert, which has replaced the record. */
   reload(): void {
     if (this.#record?.isDamaged) this.#run.ending.resolveWarning(damageWarning, 'The revert has replaced parts.json.')
-    this.#record = { stored: readLabParts(this.#run.stateFolder) }
+    this.#record = { stored: readRecord(this.#run) }
     this.load()
   }
 }
@@ -94,11 +96,14 @@ export function partsOfRun(run: Run): PartsChoice {
   return choice
 }
 
+const readRecord = ({ stateFolder, lab }: Run): LabParts | undefined =>
+  readOrInferParts(cacheFolder(), stateFolder, lab.provider === 'local')
+
 function readStored(run: Run): LabParts | undefined {
   // A first run that has failed before it made hosts leaves a record, but no lab.
   const isLabWithoutHosts = existsSync(join(run.stateFolder, 'pki')) && existsSync(partsFile(run.stateFolder))
   if (!hasHosts(run.hosts) && !isLabWithoutHosts) return undefined
-  const record = readOrInferParts(cacheFolder(), run.stateFolder, run.lab.provider === 'local')
+  const record = readRecord(run)
   if (!record || record.release === thisRelease) return record
   // The sources of images have changed with the release, which is no edit by the user.
   return { ...record, images: Object.fromEntries(Object.entries(record.images).map(([id, { tag }]) => [id, { tag }])) }
@@ -111,11 +116,24 @@ export function useParts(run: Run, parts: LabParts): void {
 }
 
 /** Surrounds the steps of every playbook. */
-export const withLabParts = (steps: readonly Step[]): readonly Step[] => [
-  defineStep({ title: "Read the lab's versions", anyLab: true, perform: async run => partsOfRun(run).load() }),
+export const withLabParts = (steps: readonly Step[], holdsLock = false): readonly Step[] => [
+  defineStep({ title: "Read the lab's builds", offline: true, perform: readMixedBuilds }),
+  defineStep({
+    title: "Read the lab's versions",
+    anyLab: true,
+    async perform(run: Run): Promise<void> {
+      partsOfRun(run).load()
+      if (holdsLock) await storeInferredParts(run, partsOfRun(run).stored)
+    },
+  }),
   ...steps,
   defineStep({ title: "Record the lab's versions", anyLab: true, perform: recordSuccess }),
 ]
+
+async function readMixedBuilds(run: Run): Promise<void> {
+  const mixed = (await readBuildLog(run.stateFolder)).builds.filter(({ isMixed }) => isMixed)
+  run.facts.set(mixedBuildsFact, mixed)
+}
 
 /**
  * Records the run's parts. For an update or an upgrade, it records the earlier ones, to which a failure returns. A

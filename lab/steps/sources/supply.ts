@@ -40,9 +40,9 @@ import {
   stopMirror,
 } from '../../../mirror/serve.ts'
 import { findPlatform } from '../../inventory/platform.ts'
+import { keepUnloggedImages } from '../../migrations/03-image-tags.ts'
 import { warnOfReleases, withReleases } from './expired-key.ts'
 import { warnOfBrokenProxies } from './host-proxy.ts'
-import { keepUnloggedImages } from './kept-images.ts'
 import { recordParts, replaceLostImages } from './parts.ts'
 import { isOfflineDryRun, readUpstream, renewKeys } from './upstream.ts'
 import { describeUnreadableLists } from './upstream-checks.ts'

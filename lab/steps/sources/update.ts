@@ -9,16 +9,15 @@ import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget, stopHosts } from '../../../engine/play/steps/hosts.ts'
 import type { HostLoss } from '../../../engine/report/events.ts'
-import { chooseTag } from '../../../kube/images/kept-tags.ts'
 import { imageId } from '../../../kube/lab-versions.ts'
 import { podDataLosses } from '../../../kube/manifest/losses.ts'
-import { readBuildLog } from '../../../kube/registry/builds.ts'
 import { systemImages } from '../../../kube/systems/images.ts'
 import { systemsOf } from '../../../kube/systems/system.ts'
 import type { LabParts } from '../../../mirror/lab-parts.ts'
 import { kernelSteps } from '../../../mirror/steps.ts'
 import { platformOf } from '../../../roles/images/role.ts'
 import { labObjects } from '../../../roles/manifests/role.ts'
+import { listKeptImages } from '../../migrations/03-image-tags.ts'
 import { partsOfRun } from './parts.ts'
 
 /** Runs before `mirror`, which chooses the parts. */
@@ -55,16 +54,6 @@ function listReplacedPods({ lab }: Run, before: LabParts, after: LabParts): read
     ...parts.officialImages,
   })
   return changedKeys(imagesOf(before), imagesOf(after)).map(id => id.replace(/ .*/, ''))
-}
-
-/** The user's images that the lab has kept from an earlier release. */
-async function listKeptImages(run: Run): Promise<readonly string[]> {
-  const log = await readBuildLog(run.stateFolder)
-  if (log.builds.length === 0 && !log.current) return []
-  const view = run.view(sharedTarget)
-  return systemImages(systemsOf(view), platformOf(view))
-    .filter(({ context }) => context.tagWithoutModes && chooseTag(log, context) !== context.tag)
-    .map(({ context }) => context.name)
 }
 
 /** The data that exists only in the pods of systems with a new image. Reads the manifests, as the lab may be stopped. */

@@ -1,29 +1,67 @@
-// Separates labs that earlier releases kept in one state folder. An interrupted separation can be repeated.
+// Up to 0.3.0, labs of one name shared a state folder. No command can use such a folder, so each one separates them.
 import { X509Certificate } from 'node:crypto'
 import { cpSync, existsSync, linkSync, mkdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 import { parseDocument } from 'yaml'
 import { defaultInventory } from '../../engine/inventory/command-for.ts'
+import { lockLab } from '../../engine/play/locks/lab-lock.ts'
 import type { Provider } from '../../engine/provider/provider.ts'
+import type { Emit } from '../../engine/report/events.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import { configFolder, stateFolder } from '../../engine/state/folders.ts'
 import { foldersIn, type HostLayout, labLayout, listContents } from '../../engine/state/layout.ts'
 import { overlaps, readRecord } from '../../engine/state/subnet.ts'
 import {
+  describeLab,
   findFreeKey,
   findProviders,
   listHostFolders,
   listLabsNamed,
   providerFiles,
+  readLabRecord,
+  readLabs,
   type StoredLab,
   writeLabRecord,
-} from './record.ts'
+} from '../identity/record.ts'
+
+/** With `dockerAt`, it also finds a lab without files of its own, whose keys a `down` of the other would delete. */
+export async function separateLabs(
+  { name, provider }: Pick<StoredLab, 'name' | 'provider'>,
+  emit: Emit,
+  dockerAt?: (stateFolder: string) => Promise<Provider>,
+): Promise<void> {
+  const folder = stateFolder(name)
+  if (dockerAt && ['local', 'vagrant'].includes(provider) && !readLabRecord(folder)) {
+    const [owner, guest] = readLabs(name)
+    const hidden = owner?.provider === provider && !guest && (await findUnrecordedLab(folder, await dockerAt(folder)))
+    if (hidden) await moveToOwnFolder({ ...owner, provider: hidden }, emit)
+  }
+  for (const lab of listLabsNamed(name))
+    if (readLabs(lab.key)[0]?.provider !== lab.provider) await moveToOwnFolder(lab, emit)
+}
+
+export async function moveToOwnFolder(guest: StoredLab, emit: Emit): Promise<StoredLab> {
+  const lock = await lockLab(stateFolder(guest.key), 'migration')
+  try {
+    const [owner = guest] = readLabs(guest.key)
+    const key = moveOut(guest, owner)
+    const drill = join(stateFolder(owner.key), 'drill.json')
+    const text =
+      `The labs ${describeLab(owner)} and ${describeLab(guest)} shared a state folder. The second now has ` +
+      `${stateFolder(key)}. Run up for each, which updates its client configuration files.` +
+      (existsSync(drill) ? ` If the active drill is on the second, move ${drill} there.` : '')
+    emit({ type: 'notice', level: 'warning', text })
+    return { ...guest, key }
+  } finally {
+    await lock.release()
+  }
+}
 
 /**
  * Docker and static hosts write no provider-specific files. Docker labels what it created from a folder. A static lab
  * is detected only if it ran `up` last: the registry's certificate then has an address outside the owner's subnet.
  */
-export async function findUnrecordedLab(folder: string, docker: Provider): Promise<'docker' | 'static' | undefined> {
+async function findUnrecordedLab(folder: string, docker: Provider): Promise<'docker' | 'static' | undefined> {
   if (await docker.hasResources?.().catch(() => false)) return 'docker'
   const subnet = readRecord(labLayout(folder).network)?.subnet
   const addresses = readAddresses(join(folder, 'pki/registry.crt'))
@@ -41,7 +79,7 @@ function readAddresses(certificate: string): readonly string[] {
 }
 
 /** Moves the lab `guest` out of `owner`'s folder, and returns its new key. The caller holds that folder's lock. */
-export function moveOut(guest: StoredLab, owner: StoredLab): string {
+function moveOut(guest: StoredLab, owner: StoredLab): string {
   const shared = stateFolder(owner.key)
   const key = findCopy(guest)?.key ?? copyLab(guest, owner)
   writeLabRecord(shared, owner)

@@ -1,17 +1,17 @@
-import { usageError } from '../../../engine/errors.ts'
-import { confirm } from '../../../engine/play/consent/consent.ts'
-import { evaluateRoles } from '../../../engine/play/plays/role-evaluation.ts'
-import type { Run } from '../../../engine/play/run/run.ts'
-import type { Failure } from '../../../engine/report/events.ts'
-import { probeResources } from '../../../engine/resource/probe-runner.ts'
-import { isHighlyAvailable } from '../../../kube/api/cluster.ts'
-import { findDroppedEncryption } from '../../../kube/control-plane/static-pods.ts'
-import type { Difference } from '../../../kube/kubeadm/compare.ts'
-import { controlPlane } from '../../../roles/control-plane/role.ts'
-import { kubelet } from '../../../roles/kubelet/role.ts'
+import { usageError } from '../../engine/errors.ts'
+import { confirm } from '../../engine/play/consent/consent.ts'
+import { evaluateRoles } from '../../engine/play/plays/role-evaluation.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import type { Failure } from '../../engine/report/events.ts'
+import { probeResources } from '../../engine/resource/probe-runner.ts'
+import { isHighlyAvailable } from '../../kube/api/cluster.ts'
+import { findDroppedEncryption } from '../../kube/control-plane/static-pods.ts'
+import type { Difference } from '../../kube/kubeadm/compare.ts'
+import { controlPlane } from '../../roles/control-plane/role.ts'
+import { kubelet } from '../../roles/kubelet/role.ts'
 
 /**
- * Earlier releases left kubeadm's files alone, and editing them was the only way to set a flag. Before the first repair
+ * Releases up to 0.2.0 left kubeadm's files alone, and editing them was the only way to set a flag. Before the first repair
  * of such a lab, this shows what would be overwritten and prompts. Without confirmation, the run continues and keeps
  * the files.
  */

@@ -1,16 +1,16 @@
 // The known defects of earlier parts, which `up --update` removes.
 
-import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
-import type { Run } from '../../../engine/play/run/run.ts'
-import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
-import { cacheFolder } from '../../../engine/state/folders.ts'
-import { systemsOf } from '../../../kube/systems/system.ts'
-import { hasTlbShootdown, kernel } from '../../../mirror/kernel.ts'
-import { findPart } from '../../../mirror/lab-links.ts'
-import type { LabParts } from '../../../mirror/lab-parts.ts'
-import { mirrorStepsFor } from './mirror.ts'
-import { partsOfRun } from './parts.ts'
+import { commandFor } from '../../engine/inventory/command-for.ts'
+import { defineStep, type Step } from '../../engine/play/plays/step.ts'
+import type { Run } from '../../engine/play/run/run.ts'
+import { sharedTarget } from '../../engine/play/steps/hosts.ts'
+import { cacheFolder } from '../../engine/state/folders.ts'
+import { systemsOf } from '../../kube/systems/system.ts'
+import { hasTlbShootdown, kernel } from '../../mirror/kernel.ts'
+import { findPart } from '../../mirror/lab-links.ts'
+import type { LabParts } from '../../mirror/lab-parts.ts'
+import { mirrorStepsFor } from '../steps/sources/mirror.ts'
+import { partsOfRun } from '../steps/sources/parts.ts'
 
 /** Returns a sentence if the defect affects the lab. */
 type Defect = (parts: LabParts, run: Run) => string | false

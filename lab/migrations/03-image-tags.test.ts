@@ -1,21 +1,21 @@
 import { chmodSync, rmSync, statSync, utimesSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
-import { labOf } from '../../../engine/play/testing/lab.ts'
-import { createRun } from '../../../engine/play/testing/runs.ts'
-import { present } from '../../../engine/resource/resource.ts'
-import { writeFiles } from '../../../engine/testing/files.ts'
-import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
-import { buildContext, matchesTag } from '../../../kube/images/context.ts'
-import { withParents } from '../../../kube/images/context-files.ts'
-import { readBuildLog, recordBuild, updateBuildLog } from '../../../kube/registry/builds.ts'
-import { systemsFact } from '../../../kube/systems/system.ts'
-import type { LabParts } from '../../../mirror/lab-parts.ts'
-import { allImages, referenceOf } from '../../../roles/images/role.ts'
-import { removeOldBuilds } from '../../commands/up/old-builds.ts'
-import { keepUnloggedImages, keepUserImages } from './kept-images.ts'
-import { partsOfRun } from './parts.ts'
-import { confirmUpdate } from './update.ts'
+import { labOf } from '../../engine/play/testing/lab.ts'
+import { createRun } from '../../engine/play/testing/runs.ts'
+import { present } from '../../engine/resource/resource.ts'
+import { writeFiles } from '../../engine/testing/files.ts'
+import { useEmptyFolder } from '../../engine/testing/scratch.ts'
+import { buildContext, matchesTag } from '../../kube/images/context.ts'
+import { withParents } from '../../kube/images/context-files.ts'
+import { readBuildLog, recordBuild, updateBuildLog } from '../../kube/registry/builds.ts'
+import { systemsFact } from '../../kube/systems/system.ts'
+import type { LabParts } from '../../mirror/lab-parts.ts'
+import { allImages, referenceOf } from '../../roles/images/role.ts'
+import { removeOldBuilds } from '../commands/up/old-builds.ts'
+import { partsOfRun, withLabParts } from '../steps/sources/parts.ts'
+import { confirmUpdate } from '../steps/sources/update.ts'
+import { keepUnloggedImages, keepUserImages } from './03-image-tags.ts'
 
 const folder = useEmptyFolder()
 const stateFolder = useEmptyFolder()
@@ -54,7 +54,8 @@ const start = (check: boolean) =>
 /** Performs the steps of `up` that concern the log, and returns the tag that is pushed and deployed. */
 async function up({ check = false, update = false, inRegistry = '' } = {}): Promise<string | undefined> {
   const run = start(check)
-  await keepUserImages({ isUpdate: update }).perform(run)
+  for (const step of [keepUserImages({ isUpdate: update }), ...withLabParts([])])
+    if (step.offline) await step.perform(run)
   vi.spyOn(partsOfRun(run), 'stored', 'get').mockReturnValue({} as LabParts)
   vi.spyOn(run.hosts, 'takesPart').mockReturnValue(true)
   const reach = { ...run.reach(), readOn: async () => present(inRegistry) }

@@ -8,8 +8,8 @@ import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import { stateFolder } from '../../engine/state/folders.ts'
 import { identityFileName } from '../../engine/state/layout.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { listKeys } from '../identity/record.ts'
 import { TestMachine } from '../testing/machine.ts'
-import { listKeys } from './record.ts'
 
 suiteNeeds('linux')
 
