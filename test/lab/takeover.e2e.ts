@@ -1,10 +1,12 @@
 /**
- * An ordinary user's default lab of release 0.9.0 is taken over, with its files, an app, a Secret, a loaded image, a
+ * An ordinary user's default lab of release 0.10.0 is taken over, with its files, an app, a Secret, a loaded image, a
  * checkpoint and a backup. The test needs root and a clone with its history, and builds the release's mirror.
+ * npm run e2e -- takeover [a1af80fe, for 0.9.0]
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { parseArgs } from 'node:util'
 import { expect } from 'vitest'
 import { sh } from '../../engine/shell/sh.ts'
 import { cacheFolder } from '../../engine/state/folders.ts'
@@ -21,8 +23,11 @@ import { installRelease } from '../support/release.ts'
 import { changedIds, findMispredicted, listBuilds, runPlaybook } from '../support/run-playbook.ts'
 import { minutes, step } from '../support/step.ts'
 
+const [commit = '42c413bf'] = parseArgs({ allowPositionals: true }).positionals
+const isOf090 = commit === 'a1af80fe'
+
 /** The user has the Node of that release only. */
-const base = 'docker.io/library/node:24-trixie-slim'
+const base = `docker.io/library/node:${isOf090 ? 24 : 26}-trixie-slim`
 const user = useOrdinaryUser([...mirrorSteps, ...stepsForBase(base), crictlProgram], 'returning')
 const lab = useNewLab({ name: 'takeover', from: 'local', user, inventory: { apps: { notes: './notes' } } })
 const release = join(lab.folder, 'release')
@@ -73,10 +78,10 @@ async function expectKept(): Promise<void> {
 
 const listChangesOfUp = async () => changedIds(await lab.succeed('up'))
 
-/** The probe's pods are replaced, because they mounted the whole export. One of CoreDNS may move to another node. */
+/** The probe's pods of 0.9.0 are replaced, because they mounted the whole export. One of CoreDNS may move to another node. */
 const listPods = () =>
   lab.kubectl(
-    'get pods -A --field-selector metadata.namespace!=probe -l k8s-app!=kube-dns -o custom-columns=:metadata.name,:metadata.uid,:..restartCount',
+    `get pods -A ${isOf090 ? '--field-selector metadata.namespace!=probe' : ''} -l k8s-app!=kube-dns -o custom-columns=:metadata.name,:metadata.uid,:..restartCount`,
   )
 
 async function deleteFilesAndApp(): Promise<void> {
@@ -87,7 +92,7 @@ async function deleteFilesAndApp(): Promise<void> {
 step(
   'build: the release builds the lab, and saves a backup and a checkpoint',
   async () => {
-    if (!existsSync(release)) await installRelease('a1af80fe', release)
+    if (!existsSync(release)) await installRelease(commit, release)
     execFileSync(process.execPath, ['playbooks/lib/cli.mjs', 'mirror'], { cwd: release, stdio: 'inherit' })
     writeFiles(lab.folder, projects)
     // The user has the other parts, which both releases share.
