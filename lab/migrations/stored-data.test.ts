@@ -6,6 +6,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { beforeEach, expect, test, vi } from 'vitest'
+import type { LabHosts } from '../../engine/inventory/lab.ts'
 import { hosts } from '../../engine/play/steps/hosts.ts'
 import { cacheFolder, labsFolder, stateFolder } from '../../engine/state/folders.ts'
 import { write } from '../../engine/testing/files.ts'
@@ -21,8 +22,10 @@ suiteNeeds('linux')
 vi.setConfig({ testTimeout: 60_000 })
 
 let machine: TestMachine
+let lab: LabHosts
 beforeEach(() => {
   machine = new TestMachine()
+  lab = machine.lab('local')
   vi.stubEnv('XDG_CACHE_HOME', join(machine.folder, 'cache'))
   write(join(cacheFolder(), 'mirror/kernel/a3894177224d539e/linux'), 'of 0.5.0')
 })
@@ -33,14 +36,14 @@ function unpack(fixture: string): void {
   execFileSync('tar', ['-xf', fileURLToPath(new URL(fixture, import.meta.url)), '-C', labsFolder(), 'test'])
 }
 
-const migrate = (check = false) => machine.run('stop', machine.lab('local'), withLabParts([], !check), { check })
+const migrate = (check = false) => machine.run('stop', lab, withLabParts([], !check), { check })
 
 test('a lab of the first formats opens whole, and is migrated by a changing command, also after a revert', async () => {
   unpack('fixtures/state.tar.gz')
   const [state, stored] = [stateFolder('test'), readTree(labsFolder())]
   await migrate(true)
   expect(readTree(labsFolder())).toEqual(stored)
-  expect(await machine.run('up', machine.lab('local'), withLabParts([hosts()], true))).toMatchObject({
+  expect(await machine.run('up', lab, withLabParts([hosts()], true))).toMatchObject({
     exit: 0,
     changes: [],
   })
