@@ -32,6 +32,11 @@ describe.each(['sh', 'bash'])('in %s', shell => {
     'name=$(tr -dc a </dev/urandom | head -c 2); echo "$name"',
     "(trap '' PIPE; exec yes) | cat | head -1",
     "(trap '' PIPE; exec yes) | grep -m1 y",
+    "(trap '' PIPE; exec yes) | sed -n '/y/{p;q}'",
+    "(trap '' PIPE; exec yes) | awk '{ print; exit }'",
+    'echo `echo a\\\\\\\\b | cat` "`echo "c  d" | cat`"',
+    "cat <<'END'\n$(false | cat)\nEND",
+    'cat <<-END | cat\n\t\\$a \\\n\t$(echo "b" | cat) `echo c | cat`\n\tEND',
     'yes | grep -q y && echo found',
     '(echo inactive; exit 3) | grep -qx inactive || echo missing',
     'if false | cat; then echo then; fi; while ! false | cat; do echo loop; break; done',
@@ -57,6 +62,9 @@ describe.each(['sh', 'bash'])('in %s', shell => {
     'for name in a b; do cat "/missing/$name" | sort; done; echo end',
     'peers=$(false | sort) && echo "$peers"; exit 0',
     'grep a /missing | sort',
+    'echo "a `false | sort`"',
+    'cat <<END\né $(false | sort)\nEND',
+    'cat <<-END\n\ta\n\t$(false |\n\tsort)\n\tEND',
   ])('a value is not taken from %j', script => {
     expect(run(script, '+e').status).toBe(0)
     expect(run(withPipefail(script, 'value'), '+e').status).not.toBe(0)

@@ -40,8 +40,8 @@ interface Pipe extends Pick<Pipeline, 'commands'> {
 }
 
 function findPipes(node: SyntaxNode, isHandled = false): readonly Pipe[] {
-  // Backquotes and here-documents have other rules for quoting.
-  if (node.type === 'HereDoc' || (node.type === 'CommandExpansion' && node.text.startsWith('`'))) return []
+  // Within backquotes, backslashes have other rules.
+  if (node.type === 'CommandExpansion' && /^`.*\\/s.test(node.text)) return []
   if ((node.type === 'Statement' && node.background) || (node.type === 'Pipeline' && isCondition(node))) return []
   const pipes: Pipe[] =
     node.type === 'Pipeline' && node.commands.length > 1 ? [{ commands: node.commands, isHandled }] : []
@@ -65,8 +65,12 @@ const isCondition = ({ prefixes, commands }: Pipeline): boolean =>
   prefixes.some(({ type }) => type === 'Negation') || isGrepWith(/^-[a-zA-Z]*q|^--(quiet|silent)$/, commands.at(-1))
 
 /** Programs such as curl and Python do not die of SIGPIPE when these have read enough, but exit with an error. */
-const stopsReading = (node: SyntaxNode): boolean =>
-  /(^|\/)head$/.test(wordsOf(node)[0] ?? '') || isGrepWith(/^-[a-zA-Z]*m|^--max-count/, node)
+function stopsReading(node: SyntaxNode): boolean {
+  const [path = '', ...args] = wordsOf(node)
+  const name = path.replace(/.*\//, '')
+  const quits = name === 'sed' ? /[\d/;{]\s*[qQ]\b/ : /^[gm]?awk$/.test(name) ? /\bexit\b(?!\s*\(?[1-9])/ : undefined
+  return name === 'head' || isGrepWith(/^-[a-zA-Z]*m|^--max-count/, node) || args.some(arg => quits?.test(arg))
+}
 
 /** These exit 1 to say that nothing matches, or that their inputs differ. */
 const answersByStatus = (node: SyntaxNode): boolean =>

@@ -109,6 +109,7 @@ describe('redactKeepingControls', () => {
 test.each([
   ['get https://ghp_abc@github.com/a/b failed', 'get https://***@github.com/a/b failed'],
   ['https://ghp_abc:x-oauth-basic@github.com', 'https://***@github.com'],
+  ['https://h/a?v=1&private_token=abc&X-Amz-Signature=de', 'https://h/a?v=1&private_token=***&X-Amz-Signature=***'],
   ['https://ghp_abc:@github.com', 'https://***@github.com'],
   ['git+https://oauth2:p@ss@gitlab.com/a@v1', 'git+https://oauth2:***@gitlab.com/a@v1'],
   ["'redis://:secret@db:6379' amqp://a:b@mq", "'redis://:***@db:6379' amqp://a:***@mq"],

@@ -50,17 +50,24 @@ export function redactKeepingControls(text: string, secrets?: Iterable<string>):
 }
 
 /**
- * Masks the login of each URL in `text`: its password, or for HTTP a user without one, which is how tokens are given.
- * Placeholders such as `USER:PASSWORD` and `${TOKEN}` stay.
+ * Masks the secrets of each URL in `text`: its password; for HTTP a user without one, which is how tokens are given; and
+ * parameters such as `access_token`. Placeholders such as `USER:PASSWORD` and `${TOKEN}` stay.
  */
 export const maskUrls = (text: string): string =>
-  text.replace(/(?<=\b(\w+):\/\/)[^\s/?#"<>`]+(?=@)/g, (login, scheme: string) => {
-    const [user = '', ...rest] = login.split(':')
-    const password = rest.join(':')
-    if (/^(PASSWORD|TOKEN|\$[{(]?[A-Z_]+[)}]?)$/.test(password || user)) return login
-    if (/^https?$/i.test(scheme) && /^(x-oauth-basic)?$/.test(password)) return '***'
-    return password === '' ? login : `${user}:***`
-  })
+  text.replace(/\b(\w{1,20}):\/\/[^\s"<>`]+/g, (url, scheme: string) =>
+    url
+      .replace(/(?<=:\/\/)[^/?#]+(?=@)/g, login => maskLogin(login, scheme))
+      .replace(/(?<=[?&][\w-]{0,30}(token|signature|sig|secret|password|api_?key)=)[^&#']+/gi, maskValue),
+  )
+
+const maskValue = (value: string): string => (/^(PASSWORD|TOKEN|\$[{(]?[A-Z_]+[)}]?)$/.test(value) ? value : '***')
+
+function maskLogin(login: string, scheme: string): string {
+  const [user = '', ...rest] = login.split(':')
+  const password = rest.join(':')
+  if (/^https?$/i.test(scheme) && /^(x-oauth-basic)?$/.test(password)) return maskValue(user)
+  return password === '' ? login : `${user}:${maskValue(password)}`
+}
 
 const controlCharacters = /[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]/
 
