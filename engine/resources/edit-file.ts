@@ -15,6 +15,7 @@ import { heading, otherMountsKey, type PathState, section } from './path-state.t
 import { findMissingPrerequisite, mayWriteTo, whyUnpredictable } from './prerequisites.ts'
 import { makesSecretFile } from './private-files.ts'
 import { adoptSecret, replaceFile, type WriteOptions, writesInPlace } from './replace-file.ts'
+import { requireEffectOnSshd, sshdConfig } from './sshd-settings.ts'
 import { applyEdit, changeOf, type Edit, isInsertion, refuseEarlierMatch, textOf } from './text-edits.ts'
 
 export interface EditFileOptions extends FollowOption, WriteOptions {
@@ -47,12 +48,17 @@ const contents = new WeakMap<PathState, Buffer>()
 /**
  * Changes lines of a file that a package or a person owns: text of at most 1 MiB. All edits of one path in a play
  * are written together, at the position of the first, and only if the file is still as it was read. Edits that would
- * change the file again on every run are refused.
+ * change the file again on every run are refused, and so are lines of sshd_config that sshd would not use.
  */
 export function editFile(options: EditFileOptions): Resource<PathState> {
   if (options.encoding !== undefined) checkName('supported encoding (latin1)', options.encoding, /^latin1$/)
   const edits = options.edits.map(edit => ('key' in edit ? completeIniEdit(edit, checkPath(options.path)) : edit))
-  return adaptToHost({ ...options, edits }, editedFile)
+  const resource = adaptToHost({ ...options, edits }, editedFile)
+  if (options.path !== sshdConfig) return resource
+  return requireEffectOnSshd(resource, edits, current => {
+    const { text, problem } = planEdits({ ...options, edits }, current)
+    return problem ? undefined : text
+  })
 }
 
 function editedFile(options: EditFileOptions): Resource<PathState> {
