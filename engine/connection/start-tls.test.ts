@@ -41,3 +41,16 @@ test('a wrong certificate fails the request, and closes the connection', async (
   await expect(waitForResponse(get({ createConnection: () => secure }))).rejects.toThrow('altnames')
   await closed
 })
+
+test.each(['secure', 'socket'] as const)(
+  'destroying the idle %s connection closes both, without an error',
+  async side => {
+    const { socket } = await connectToServer()
+    const sides = { socket, secure: startTls({ socket, servername: 'registry', ca: authority.certificate }) }
+    await once(sides.secure, 'secureConnect')
+    // `once` rejects at an error.
+    const closing = Promise.all(Object.values(sides).map(one => once(one.resume(), 'close')))
+    sides[side].destroy()
+    expect(await closing).toHaveLength(2)
+  },
+)

@@ -8,7 +8,19 @@ import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls'
  * and fails with `socket hang up`, so TLS gets the socket as a plain stream.
  */
 export function startTls({ socket, ...options }: ConnectionOptions & { readonly socket: Duplex }): TLSSocket {
-  // Node documents this form of the argument, but its types lack it.
-  const sides = { readable: socket, writable: socket } as unknown as Duplex
-  return connect({ ...options, socket: socket instanceof Socket ? Duplex.from(sides) : socket })
+  return connect({ ...options, socket: socket instanceof Socket ? toPlainStream(socket) : socket })
+}
+
+/** `Duplex.from` would report every ordinary close as an error. */
+function toPlainStream(socket: Socket): Duplex {
+  const plain = new Duplex({
+    read: () => socket.resume(),
+    write: (chunk, _encoding, done) => socket.write(chunk, done),
+    final: done => socket.end(done),
+  })
+  socket.on('data', chunk => plain.push(chunk) || socket.pause()).on('end', () => plain.push(null))
+  socket.on('error', error => plain.destroy(error))
+  // After an orderly end, the last bytes may not have been read yet.
+  socket.on('close', () => socket.readableEnded || plain.destroy())
+  return plain.on('close', () => socket.destroy())
 }

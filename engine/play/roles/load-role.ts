@@ -32,6 +32,7 @@ export async function loadRole(
       'it is an Ansible role',
       'Rewrite it (docs/guides/from-ansible.md), or run it with ansible-playbook on the inventory of `ssh-config --ansible`.',
     )
+  if (file === undefined) assertNotMisnamed(path, mainFiles)
   if (file === undefined)
     throw invalid(
       `relative to ${folder}, it is not a file, a folder with ${mainFiles.join(' or ')}, or an installed package`,
