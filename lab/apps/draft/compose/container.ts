@@ -1,7 +1,7 @@
 /** Converts the command, the environment, the health check and the limits of a Compose service. */
 import { existsSync } from 'node:fs'
-import type { Container, EnvVar, Probe, SecurityContext } from 'kubernetes-types/core/v1.js'
 import { quote } from '../../../../engine/shell/quote.ts'
+import type { Container, EnvVar, Probe, SecurityContext } from '../../../../kube/api/schema.ts'
 import { showPath } from '../../../../kube/manifest/read/parsed.ts'
 import { readEnvFile } from '../../read/env-file.ts'
 import { mentionExample, placeholders, type ResourceQuantities, type Service } from './config.ts'

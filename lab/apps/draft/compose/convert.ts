@@ -1,9 +1,9 @@
 /** Converts a Compose project into manifests, one file for each service, and into the fields of an entry. */
 import { basename, isAbsolute, join, relative, sep } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
-import type { Container, PodSpec } from 'kubernetes-types/core/v1.js'
 import type { DataEntry, ImageEntry } from '../../../../engine/inventory/app-entry.ts'
 import type { AnyObject } from '../../../../kube/api/objects.ts'
+import type { Container, PodSpec } from '../../../../kube/api/schema.ts'
 import { formatYaml } from '../../../../kube/manifest/read/format.ts'
 import { showPath, visitLeaves } from '../../../../kube/manifest/read/parsed.ts'
 import { containersIn, repositoryOf } from '../../../../kube/systems/images.ts'

@@ -1,8 +1,8 @@
 /** Converts `depends_on` into an init container. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Container } from 'kubernetes-types/core/v1.js'
 import type { ImageEntry } from '../../../../engine/inventory/app-entry.ts'
+import type { Container } from '../../../../kube/api/schema.ts'
 import { isJob, mayExit } from './jobs.ts'
 import { isHeadless, listPorts } from './network.ts'
 import type { ServiceContext } from './scope.ts'

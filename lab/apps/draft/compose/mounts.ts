@@ -1,9 +1,9 @@
 /** Converts what a Compose service mounts: data into claims, and files into ConfigMaps and Secrets. */
 import { existsSync, readdirSync, statSync } from 'node:fs'
 import { basename, extname, join, relative, resolve } from 'node:path'
-import type { Container, Volume, VolumeMount } from 'kubernetes-types/core/v1.js'
 import { maybeSecretFile, readSmallFile } from '../../../../engine/archive/secret-files.ts'
 import { quote } from '../../../../engine/shell/quote.ts'
+import type { Container, Volume, VolumeMount } from '../../../../kube/api/schema.ts'
 import { isFolder } from '../../../../kube/images/context.ts'
 import { showPath } from '../../../../kube/manifest/read/parsed.ts'
 import { isDataFolder } from '../../../../kube/nodes/data.ts'

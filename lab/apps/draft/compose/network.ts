@@ -1,5 +1,5 @@
 /** Converts the names and ports of a Compose service into Services. */
-import type { ServiceSpec } from 'kubernetes-types/core/v1.js'
+import type { ServiceSpec } from '../../../../kube/api/schema.ts'
 import { showPath } from '../../../../kube/manifest/read/parsed.ts'
 import { readOrEmpty } from '../../read/declared-builds.ts'
 import { listProjectFiles } from '../../read/project.ts'
