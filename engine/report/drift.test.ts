@@ -64,3 +64,12 @@ it('writes the same text into the table of a workflow as to the terminal, with a
     .filter(line => line.startsWith('| cp'))
   expect(row).toBe('| cp | file /srv/a\\|b\\_\\*&#60;c&#62; | mode 0777 -&#62; 0644 |')
 })
+
+it('prints the diff of a file below its line', () => {
+  const stream = new Sink()
+  const reporter = driftReporter({ stream, env: {}, quiet: false, fix: 'up' })
+  const changes = [{ attribute: 'content', before: 'a', after: 'b', text: '-old\n+new\n' }]
+  reporter.on({ ...checked, outcome: 'would-change', changes } as Event)
+  reporter.on(ended(2))
+  expect(stream.text).toMatch(/file \/etc\/hosts .*\n {6}-old\n {6}\+new\n/)
+})

@@ -25,6 +25,8 @@ const describeDrift = ({ changes, outcome, why = 'not known' }: ResourceEnd): st
 interface Line {
   readonly host: string
   readonly text: string
+  /** With `--diff`. */
+  readonly diffs: readonly string[]
 }
 
 /** Explains the arrow, which could mean either the change that someone made or its correction. */
@@ -39,7 +41,7 @@ function linesOf(found: readonly ResourceEnd[]): readonly Line[] {
     const count = (lines.get(key)?.count ?? 0) + 1
     const text =
       count === 1 ? `${role}: ${kind} ${id}  ${describeDrift(each)}` : `${counted(count, 'resource')} not known: ${why}`
-    lines.set(key, { host, text, count })
+    lines.set(key, { host, text, count, diffs: each.changes.flatMap(({ text }) => text?.trimEnd().split('\n') ?? []) })
   }
   return [...lines.values()]
 }
@@ -68,7 +70,9 @@ export function driftReporter({ stream, env, quiet, fix }: DriftOptions): Report
       if (quiet && event.exit === 0) return
       for (const line of [title, ...lockNotices]) print(line)
       const width = Math.max(...found.map(({ host }) => host.length), 4)
-      const lines = linesOf(found).map(({ host, text }) => `${host.padEnd(width)}  ${text}`)
+      const lines = linesOf(found).map(({ host, text, diffs }) =>
+        [`${host.padEnd(width)}  ${text}`, ...diffs].join('\n      '),
+      )
       if (found.some(({ outcome }) => outcome !== 'unknown')) print(`  ${'host'.padEnd(width)}  what: ${legend}`)
       for (const line of truncateList(lines, MAX_LISTED)) print(`  ${line}`)
       for (const failure of failures) stream.write(failureText(failure, stream, {}))

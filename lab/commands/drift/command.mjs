@@ -1,7 +1,21 @@
 /** @type {import('../command.ts').Command} */
 export default {
   details: 'Changes nothing; exits 0 if nothing differs, else 2.',
-  uses: ['inventory', 'limit', 'only', 'skip', 'var', 'source', 'forks', 'verbose', 'json', 'junit', 'html', 'execLog'],
+  uses: [
+    'inventory',
+    'limit',
+    'only',
+    'skip',
+    'var',
+    'source',
+    'diff',
+    'forks',
+    'verbose',
+    'json',
+    'junit',
+    'html',
+    'execLog',
+  ],
   extraOptions: [{ flags: '-q, --quiet', help: 'print nothing if nothing differs, so that cron sends no mail' }],
   examples: [
     '                                 one line per difference, with its host',

@@ -43,8 +43,11 @@ export function uninstall(): Step {
       if (hasExternalEtcd(run.reach())) await play('Remove etcd', { on: etcdGroup, roles: [nodeAbsent] }).perform(run)
       await remove.perform(run)
       const hosts = formatNameRanges(run.hosts.inGroup('all'))
+      const hasChanged = [...run.results.counts.values()].some(({ changed, unknown }) => changed + unknown > 0)
       run.ending.conclude(
-        `Kubernetes ${run.options.check ? 'would be' : 'is'} removed from ${hosts}; exported data and volumes stay`,
+        hasChanged
+          ? `Kubernetes ${run.options.check ? 'would be' : 'is'} removed from ${hosts}; exported data and volumes stay`
+          : `Kubernetes is not installed on ${hosts}`,
       )
     },
   })
