@@ -75,6 +75,8 @@ function wrong(from: string, to: string): string | undefined {
   if ([from, to].every(path => path.startsWith('engine/play/'))) return wrongInPlay(from, to)
   const layers = orders[folder]?.split(' ')
   if (!layers || layer === otherLayer || base.includes(to)) return undefined
+  // A migration imports what it converts, and is called where its data is read.
+  if (folder === 'lab' && [layer, otherLayer].includes('migrations')) return undefined
   if (from.startsWith('engine/architecture')) return undefined // these tests belong to no layer
   // Outside the engine, the order holds neither for tests nor for the files beside the folders, such as versions.ts.
   if (folder !== 'engine' && (isTest({ path: from }) || [layer, otherLayer].some(name => name.endsWith('.ts'))))
