@@ -1374,6 +1374,8 @@ interface AptPackage {
 interface AptPackagesOptions {
   /** Units that their installation starts, as Debian's packages do. */
   readonly starts?: readonly string[];
+  /** With `false`, their installation starts no service, so that the role can configure it first. It still starts at boot. */
+  readonly startServices?: boolean;
   /** Further resources that their installation alters. */
   readonly alters?: readonly Ref[];
   /** The release to install missing packages from: `bookworm-backports`. */
@@ -1388,11 +1390,15 @@ interface AptPackagesOptions {
  * a declared version, and only if the same role has its `aptHold`. A package that was installed as a dependency is
  * marked as manually installed, so that autoremove leaves it. `aptUpgrade` keeps packages at their latest versions.
  */
-declare function aptPackages(packages: readonly (string | AptPackage)[], { starts, alters, id, release, downgrade }?: AptPackagesOptions): Resource<PackagesState>;
-/** Removes packages. Their configuration and data stay. Fails if other packages need them. */
-declare function aptPackagesAbsent(names: readonly string[], { id }?: {
+declare function aptPackages(packages: readonly (string | AptPackage)[], { starts, alters, id, release, downgrade, startServices }?: AptPackagesOptions): Resource<PackagesState>;
+interface AptPackagesAbsentOptions {
+  /** Also deletes their configuration, and often their data, so that they can be installed afresh. */
+  readonly purge?: boolean;
+  /** Default: the names, joined. */
   readonly id?: string;
-}): Resource<PackagesState>;
+}
+/** Removes packages. By default their configuration and data stay. Fails if other packages need them. */
+declare function aptPackagesAbsent(names: readonly string[], { id, purge: purges }?: AptPackagesAbsentOptions): Resource<PackagesState>;
 /** Installed packages that no upgrade may change. */
 declare const aptHold: (names: readonly string[]) => Resource<PackagesState>;
 /** Packages that upgrades may change again. */
@@ -1550,6 +1556,9 @@ declare function authorizedKeys({ user, keys, exclusive }: AuthorizedKeysOptions
 declare function authorizedKeysAbsent(options: Omit<AuthorizedKeysOptions, 'exclusive'>): Resource<AuthorizedKeysState>;
 /** Resources, or lists of them such as the result of `folder()`. */
 type Refs = readonly (Ref | Refs | false | undefined)[];
+type CommandState = string | {
+  readonly [key: string]: string;
+};
 interface Common {
   /** Description for people and plans: `unpack the CNI plugins`. */
   readonly id: string;
@@ -1589,12 +1598,10 @@ type CommandOptions = Common & ({
   /** Path that the command creates, not a pattern; if it exists, the command does not run. What a failed command has left there stops the run. */
   readonly creates: string;
 });
-type CommandState = string | {
-  readonly [key: string]: string;
-};
 type Command = Resource<CommandState>;
 /**
- * A command, with a way to see that it has run. Use it only if no other resource fits. One that has begun and not
+ * A command, with a way to see that it has run. Use it only if no other resource fits. The forms may be combined, apart from
+ * `always`: it then runs if any of them says so. One that has begun and not
  * succeeded is never taken for done. A process that it leaves behind keeps running, and its output is discarded.
  */
 declare function command(options: CommandOptions): Command;
@@ -1836,7 +1843,7 @@ interface EditFileOptions extends FollowOption, WriteOptions {
 /**
  * Changes lines of a file that a package or a person owns: text of at most 1 MiB. All edits of one path in a play
  * are written together, at the position of the first, and only if the file is still as it was read. Edits that would
- * change the file again on every run are refused.
+ * change the file again on every run are refused, and so are lines of sshd_config that sshd would not use.
  */
 declare function editFile(options: EditFileOptions): Resource<PathState>;
 interface FetchFileOptions {
@@ -1979,7 +1986,8 @@ type CheckoutState = {
   readonly local: string | null;
 };
 /**
- * A checkout of one commit, with a detached HEAD and without submodules. The host resolves a branch or tag once in a
+ * A checkout of one commit, with a detached HEAD. Submodules are left to a later `command` with
+ * `git submodule update --init`. The host resolves a branch or tag once in a
  * run, so the commit that is reported is the one that is checked out. Modified files and local commits are refused;
  * untracked files stay.
  */
@@ -2023,6 +2031,11 @@ declare function kernelModules(modules: readonly string[], { name }: {
 }): Resource<ModulesState>;
 /** No longer loads the modules at boot. Loaded modules stay until a reboot, because something may be using them. */
 declare const kernelModulesAbsent: (name: string) => Resource<ModulesState>;
+/** A service that a grouping unit starts, and that is meant to keep running. */
+type Member = {
+  readonly id: string;
+  readonly isDown: boolean;
+};
 type Mounted = {
   readonly source: string;
   readonly type: string;
@@ -2040,6 +2053,8 @@ type UnitState = {
   readonly stale: readonly string[];
   /** The unit's own file, if the resource writes it. */
   readonly file: PathState | null;
+  /** The services that it groups, if the probe has asked for them and there are any. */
+  readonly members?: readonly Member[];
   /** Topmost mount at the path of a mount unit. */
   readonly mounted: Mounted | null;
 };
@@ -2163,13 +2178,13 @@ interface PipOptions {
   /** URL of the package index. Default: the host's setting, else PyPI. */
   readonly index?: string;
 }
-/** Versions by normalized name. */
+/** Versions by normalized name; and the complex requirements that are met, by their text. */
 type PipState = {
   readonly [name: string]: string;
 };
 /**
- * Python packages in a virtual environment, each as `name` or `name==version`. Without a version, an installed one
- * stays. Debian and Ubuntu do not let pip change the system's Python.
+ * Python packages in a virtual environment, as pip names them: `flask`, `flask==3.1.0`, `flask[async]>=3,<4`. An
+ * installed version that fits stays. Debian and Ubuntu do not let pip change the system's Python.
  */
 declare function pipPackages(packages: readonly string[], options: PipOptions): Resource<PipState>;
 /** Removes Python packages from a virtual environment. Their dependencies stay. */
@@ -2228,7 +2243,10 @@ interface SystemdUnitOptions {
    * `[Install]` section.
    */
   readonly enabled?: boolean;
-  /** Runs now. Unchanged if undefined. */
+  /**
+   * Runs now, and so do the services that it groups, such as `postgresql@15-main`. One that dies within 3 s of its start
+   * fails the run. Unchanged if undefined.
+   */
   readonly running?: boolean;
   /**
    * Files, packages or any other resources that it uses: if it runs, it is restarted when one has changed since its
