@@ -122,7 +122,24 @@ function providerOf(
   return available.find(known => known === closest(String(given), available))
 }
 
-export function reportIssue(document: InventoryDocument, issue: z.core.$ZodIssue): void {
+type ProblemSink = Pick<InventoryDocument, 'value' | 'problem'>
+
+/** For a union, reports the issues of the alternative whose type matches the value. */
+export function reportIssues(
+  document: ProblemSink,
+  issues: readonly z.core.$ZodIssue[] | undefined,
+  within: readonly PropertyKey[],
+): void {
+  const isOtherType = ({ code, path }: z.core.$ZodIssue) => path.length === 0 && /^invalid_(type|union)$/.test(code)
+  for (const issue of issues ?? []) {
+    const path = [...within, ...issue.path]
+    const meant = issue.code === 'invalid_union' ? issue.errors.find(errors => !errors.some(isOtherType)) : undefined
+    if (meant) reportIssues(document, meant, path)
+    else reportIssue(document, { ...issue, path })
+  }
+}
+
+function reportIssue(document: ProblemSink, issue: z.core.$ZodIssue): void {
   const path = issue.path.map(step => (typeof step === 'symbol' ? String(step) : step))
   if (issue.code === 'unrecognized_keys') {
     const known = issue.message.replace(/^.*: /, '').split(', ')

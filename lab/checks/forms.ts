@@ -28,6 +28,9 @@ export const formsWith = <Common extends z.ZodRawShape>(common: Common) => ({
     get: matching('KIND or KIND/NAME, such as deployment/web', /^[A-Za-z][\w.-]*(\/\w[^\s/]*)?$/),
     namespace: namespace.optional(),
     selector: matching('a label selector such as app=web', /\S/).optional(),
+    serves: between('a port', 1, 65535)
+      .optional()
+      .describe('Selects the Services with this port, or their EndpointSlices, pods or workloads, under any names.'),
     where: fields.optional().describe('Selects only the objects that have these fields.'),
     count: expected.optional().describe('Number of selected objects. Only `count: 0` passes without any.'),
     expect: fields.optional().describe('Fields that every selected object must have.'),
@@ -36,7 +39,7 @@ export const formsWith = <Common extends z.ZodRawShape>(common: Common) => ({
     mounts: z
       .record(z.string(), fields, { error: 'paths with their volumes, such as { /data: { claim: data } }' })
       .optional()
-      .describe('By path: claim, container, and the fields of the volumeMount and its volume.'),
+      .describe('By path: claim, container, persistentVolume, and the fields of the volumeMount and its volume.'),
   }),
   http: strictObject('a check', {
     ...common,

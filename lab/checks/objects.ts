@@ -8,13 +8,15 @@ import { builtInKinds, type ServedKind } from '../../kube/api/kinds.ts'
 import { type AnyObject, showRef } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
 import { ownerLabel } from '../../kube/manifest/ownership.ts'
+import { stringsAt } from '../../kube/manifest/references.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { compare, type Expected, listPaths, matchesCount, showExpected } from './expectations.ts'
 import { findUnknownFields, type OpenApi } from './field-names.ts'
 import { type Field, isPresent, itemSelector, joinPaths, readFields, rootField, withoutItems } from './fields.ts'
 import type { CheckOf } from './forms.ts'
 import { NotGraded, type Warn } from './forms.ts'
-import { checkMount, checkRollout } from './workloads.ts'
+import { selectServing } from './serving.ts'
+import { type Claims, checkMount, checkRollout } from './workloads.ts'
 
 /** Shorter than the retries of a request, so that an unresponsive API is reported soon. */
 const readySeconds = 20
@@ -54,10 +56,29 @@ export class ClusterObjects {
       warn(await this.#describeUnknownKind(kindName))
       return `${kindName}: 0 found`
     }
-    const selection = await this.select(check)
+    const selection = await this.#selectForPort(check, await this.select(check))
     for (const warning of await this.#checkFieldNames(check, await this.requireKind(kindName), selection)) warn(warning)
-    const claims = check.mounts && (await this.select({ get: 'persistentvolumeclaims', namespace: check.namespace }))
-    return checkObjects(check, { ...selection, claims: claims?.objects.map(({ metadata }) => metadata.name) }, warn)
+    return checkObjects(check, { ...selection, claims: await this.#readClaims(check) }, warn)
+  }
+
+  async #selectForPort({ serves, namespace }: CheckOf<'get'>, selection: Selection): Promise<Selection> {
+    if (serves === undefined) return selection
+    const list = async (get: string) => (await this.select({ get, namespace })).objects
+    const [services, pods] = await Promise.all([list('services'), list('pods')])
+    return { ...selection, ...selectServing(serves, selection, { services, pods }) }
+  }
+
+  /** Volumes are read only if the check asks about them, because that takes rights in the whole cluster. */
+  async #readClaims({ mounts, namespace }: CheckOf<'get'>): Promise<Claims | undefined> {
+    if (!mounts) return undefined
+    const { objects: claims } = await this.select({ get: 'persistentvolumeclaims', namespace })
+    const needsVolumes = Object.values(mounts)
+      .flatMap(listPaths)
+      .some(path => /^persistentVolume\b/.test(path))
+    const volumes = needsVolumes ? (await this.select({ get: 'persistentvolumes' })).objects : []
+    const volumeOf = (claim: AnyObject) =>
+      volumes.find(({ metadata }) => stringsAt(claim, 'spec.volumeName').includes(metadata.name))
+    return new Map(claims.map(claim => [claim.metadata.name, volumeOf(claim)]))
   }
 
   /** Returns the objects that are not being deleted, and a description of the query. */
@@ -128,6 +149,15 @@ const listNamedFields = (path: string): readonly string[] => [
   ),
 ]
 
+/** A check has failed for this object, whose name stands for `{name}` in a hint. */
+export class ObjectFailed extends CheckFailed {
+  readonly objectName: string
+  constructor(observed: string, objectName: string) {
+    super(observed)
+    this.objectName = objectName
+  }
+}
+
 type Query = Pick<CheckOf<'get'>, 'get' | 'namespace' | 'selector'>
 
 export interface Selection {
@@ -135,8 +165,8 @@ export interface Selection {
   readonly objects: readonly AnyObject[]
   /** Describes the query: `Deployment default/web`, `pods in default with app=web`. */
   readonly asked: string
-  /** For `mounts`: the names of the namespace's claims. */
-  readonly claims?: readonly string[] | undefined
+  /** For `mounts`. */
+  readonly claims?: Claims | undefined
 }
 
 const permitsNone = (count: Expected | undefined): boolean =>
@@ -146,16 +176,20 @@ const permitsNone = (count: Expected | undefined): boolean =>
 export function checkObjects(check: CheckOf<'get'>, selection: Selection, warn: Warn): string {
   const { kind, objects: all, asked } = selection
   const { where = {}, count, distinct = {} } = check
-  const objects = all
+  const candidates = all
     .map(object => (kind === 'Secret' ? decodeSecret(object) : object))
-    .filter(object => compare(object, where, kind).passed)
+    .map(object => ({ object, ...compare(object, where, kind) }))
+  const objects = candidates.flatMap(({ object, passed }) => (passed ? [object] : []))
+  const failFor = ({ metadata }: AnyObject, saw: string, before = '') =>
+    new ObjectFailed(`${before}${showRef({ kind, ...metadata })}: ${saw}`, metadata.name)
   const countText = check.where ? `${objects.length} of ${all.length} match` : `${objects.length} found`
   const existence = objects.length > 0 ? 'exists' : 'does not exist'
   const found = check.get.includes('/') && !check.where ? `${asked} ${existence}` : `${asked}: ${countText}`
   if (objects.length === 0 && !permitsNone(count)) {
     if (count !== undefined && matchesCount(0, count))
       warn(`an empty selection fails; to permit it, write count: { anyOf: [0, ${showExpected(count)}] }`)
-    throw new CheckFailed(found)
+    const [nearest] = candidates.toSorted((one, other) => one.wrong.length - other.wrong.length)
+    throw nearest ? failFor(nearest.object, nearest.saw, `${found}; `) : new CheckFailed(found)
   }
   if (count !== undefined) expect(matchesCount(objects.length, count), `${found}, expected ${showExpected(count)}`)
 
@@ -164,7 +198,7 @@ export function checkObjects(check: CheckOf<'get'>, selection: Selection, warn: 
       return checkObject(check, object, selection, warn)
     } catch (error) {
       if (!(error instanceof CheckFailed)) throw error
-      throw new CheckFailed(`${showRef({ kind, ...object.metadata })}: ${error.message}`)
+      throw failFor(object, error.message)
     }
   })
   return [found, new Set(summaries).size === 1 ? summaries[0] : '', ...checkDistinct(objects, distinct)]
@@ -172,7 +206,12 @@ export function checkObjects(check: CheckOf<'get'>, selection: Selection, warn: 
     .join('; ')
 }
 
-function checkObject(check: CheckOf<'get'>, object: AnyObject, { kind, claims = [] }: Selection, warn: Warn): string {
+function checkObject(
+  check: CheckOf<'get'>,
+  object: AnyObject,
+  { kind, claims = new Map() }: Selection,
+  warn: Warn,
+): string {
   const { passed, saw, wrong, warnings } = compare(object, check.expect ?? {}, kind)
   const rewrites = object.metadata.labels?.[ownerLabel] ? wrong.flatMap(describeRewrite) : []
   for (const warning of passed ? warnings : rewrites) warn(warning)

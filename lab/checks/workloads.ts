@@ -21,23 +21,20 @@ export function checkRollout(object: AnyObject): string {
   return `the rollout of ${counted(pods, 'pod')} is complete`
 }
 
-/** `claims` names the PersistentVolumeClaims in the workload's namespace. Returns a summary. */
-export function checkMount(
-  object: AnyObject,
-  path: string,
-  wanted: Fields,
-  claims: readonly string[],
-  warn: Warn,
-): string {
+/** The names of the PersistentVolumeClaims in a workload's namespace, each with its volume if that has been read. */
+export type Claims = ReadonlyMap<string, AnyObject | undefined>
+
+/** Returns a summary. */
+export function checkMount(object: AnyObject, path: string, wanted: Fields, claims: Claims, warn: Warn): string {
   const all = listMounts(object, listPaths(wanted).includes('container'))
   const mounts = all.filter(({ mountPath }) => normalizePath(String(mountPath)) === normalizePath(path))
   const elsewhere = [...new Set(all.map(({ mountPath }) => mountPath))].join(', ')
   expect(mounts.length > 0, `nothing is mounted at ${path}${elsewhere && `, only at ${elsewhere}`}`)
   const comparisons = mounts.map(mount => {
-    const [absent] = stringsAt(mount, 'persistentVolumeClaim.claimName').filter(claim => !claims.includes(claim))
+    const [absent] = stringsAt(mount, 'persistentVolumeClaim.claimName').filter(claim => !claims.has(claim))
     const { passed, saw } = absent
       ? { passed: false, saw: `the claim ${absent} does not exist` }
-      : compare(mount, wanted, 'mount')
+      : compare({ ...mount, persistentVolume: claims.get(String(mount.claim)) }, wanted, 'mount')
     return { passed, container: mount.container, saw: `${path} has the volume ${mount.name}: ${saw}` }
   })
   const match = comparisons.find(({ passed }) => passed)

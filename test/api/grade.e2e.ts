@@ -236,7 +236,7 @@ step("a stuck rollout and a claim at another path lose the file manager's points
     const size = 'storageClassName: "", accessModes: [ReadWriteMany]'
     return [
       `{ apiVersion: v1, kind: PersistentVolume, metadata: { name: for-${name} }, spec: { ${size}, capacity: { storage: 1Mi },
-         hostPath: { path: /data }, claimRef: { namespace: servers, name: ${name} } } }`,
+         nfs: { server: nfs, path: ${name === 'other' ? '/data' : '/mnt/nfs-share'} }, claimRef: { namespace: servers, name: ${name} } } }`,
       `{ apiVersion: v1, kind: PersistentVolumeClaim, metadata: { name: ${name} },
          spec: { ${size}, volumeName: for-${name}, resources: { requests: { storage: 1Mi } } } }`,
     ]
@@ -256,6 +256,48 @@ step("a stuck rollout and a claim at another path lose the file manager's points
   await expect.poll(listPassed, patience).toEqual(ids)
   createIn('servers', servers('missing', 'shared', 'other'))
   expect(await listPassed()).toEqual(['server', 'balanced', 'shared-folder'])
+})
+
+step("a solution earns the file manager's points under any names, and hints have those names", async () => {
+  const program = (name: string, replicas: number, more = '') =>
+    `{ apiVersion: apps/v1, kind: Deployment, metadata: { name: ${name} }, spec: { replicas: ${replicas},
+       selector: { matchLabels: { rol: ${name} } }, template: { metadata: { labels: { rol: ${name} } }, spec: {
+         affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [
+           { topologyKey: kubernetes.io/hostname, labelSelector: { matchLabels: { rol: ${name} } } }] } },
+         volumes: [{ name: datos, persistentVolumeClaim: { claimName: ficheros } }],
+         containers: [{ name: main, image: main, ${more} }] } } } }`
+  const entry = (name: string, port: number, rol: string) =>
+    `{ apiVersion: v1, kind: Service, metadata: { name: ${name} },
+       spec: { type: NodePort, selector: { rol: ${rol} }, ports: [{ port: ${port}, nodePort: ${port} }] } }`
+  const size = 'storageClassName: "", accessModes: [ReadWriteMany]'
+  const servers = (replicas: number) =>
+    program('almacen', replicas, 'volumeMounts: [{ name: datos, mountPath: /app/FileManagerDir }]')
+  async function listFailures(): Promise<readonly string[]> {
+    const { checks } = await grade('file-manager', kubeconfig, '--namespace', 'practica')
+    return checks.flatMap(({ id, outcome, saw, hint }) => (outcome === 'failed' ? `${id}: ${saw}. ${hint}` : []))
+  }
+  const expectFailure = (text: string) =>
+    expect.poll(async () => (await listFailures()).join('\n'), patience).toContain(text)
+  createIn(
+    'practica',
+    `{ apiVersion: v1, kind: PersistentVolume, metadata: { name: disco }, spec: { ${size}, capacity: { storage: 5Gi },
+       nfs: { server: nfs, path: /mnt/nfs-share/ } } }`,
+    `{ apiVersion: v1, kind: PersistentVolumeClaim, metadata: { name: ficheros },
+       spec: { ${size}, volumeName: disco, resources: { requests: { storage: 5Gi } } } }`,
+    program('central', 1),
+    servers(3),
+    entry('entrada', 32002, 'central'),
+  )
+  await expectFailure('replicas: no Service has the port 32001; found entrada (32002). Create a Service')
+  createIn('practica', entry('salida', 32001, 'almacn'))
+  await expectFailure(
+    'Service salida selects rol=almacn, which matches no Deployment; found almacen (rol=almacen), central',
+  )
+  createIn('practica', entry('salida', 32001, 'almacen'))
+  await expect.poll(listFailures, patience).toEqual([])
+  createIn('practica', servers(2))
+  await expectFailure('spec.replicas is 2, expected { atLeast: 3 }. almacen needs three or more pods')
+  kubectl('delete -n practica service/entrada service/salida persistentvolume/disco --wait=false')
 })
 
 step('a grant by name and a plain init container get warnings whose spellings work, and 0% is 0', async () => {

@@ -6,6 +6,8 @@ import { CheckFailed } from '../../../engine/play/steps/checks.ts'
 import { clip, oneLine } from '../../../engine/report/text.ts'
 import { sanitizeForLog } from '../../../engine/shell/redact.ts'
 import { NotGraded, type Warn } from '../../../lab/checks/forms.ts'
+import { ObjectFailed } from '../../../lab/checks/objects.ts'
+import { NothingServes } from '../../../lab/checks/serving.ts'
 import type { Rubric, RubricCheck } from './rubric.ts'
 
 export const outcomes = ['passed', 'failed', 'not-graded'] as const
@@ -63,11 +65,16 @@ async function markCheck(check: RubricCheck, target: GradingTarget): Promise<Mar
     return mark('passed', await target.evaluateCheck(check, warning => warnings.add(clean(warning))))
   } catch (error) {
     if (error instanceof RunStopped) throw error
-    if (error instanceof CheckFailed) return { ...mark('failed', error.message), hint: hint ?? error.next }
+    if (error instanceof CheckFailed) return { ...mark('failed', error.message), hint: chooseHint(hint, error) }
     if (error instanceof NotGraded) return mark('not-graded', error.message)
     const { message, cause, next } = failureOf(error)
     return { ...mark('not-graded', cause ? `${message}: ${cause}` : message), hint: next }
   }
+}
+
+function chooseHint(hint: string | undefined, error: CheckFailed): string | undefined {
+  if (hint === undefined || error instanceof NothingServes) return error.next
+  return hint.replaceAll('{name}', () => (error instanceof ObjectFailed ? error.objectName : 'NAME'))
 }
 
 export interface Total {

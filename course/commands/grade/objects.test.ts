@@ -51,7 +51,7 @@ function judge(keys: string, objects: readonly object[], kind = 'Pod'): string {
   const written = `{ id: a, points: 1, get: any, ${keys.replace(/^\{(.*)\}$/, '$1')} }`
   const check = parseRubric('r.yaml', `name: a\nchecks: [${written}]`).checks[0] as CheckOf<'get'>
   const typed = objects.map(object => ({ apiVersion: /Set$|^Dep/.test(kind) ? 'apps/v1' : 'v1', kind, ...object }))
-  const selection = { kind, objects: typed as AnyObject[], asked: 'some', claims: ['data'] }
+  const selection = { kind, objects: typed as AnyObject[], asked: 'some', claims: new Map([['data', undefined]]) }
   let warnings = ''
   try {
     const saw = checkObjects(check, selection, warning => {
@@ -72,7 +72,7 @@ test.each(['{}', 'count: { atLeast: 1 }', 'expect: { a: { not: 1 } }', 'distinct
 test.each([
   ['count: 0', 'failed: some: 2 found, expected 0'],
   ['{ count: 0, where: { spec.nodeName: cp } }', 'passed: some: 0 of 2 match'],
-  ['where: { spec.nodeName: cp }', 'failed: some: 0 of 2 match'],
+  ['where: { spec.nodeName: cp }', 'failed: some: 0 of 2 match; Pod default/web: spec.nodeName is w1, expected cp'],
   ['expect: { spec.nodeName: w1 }', 'failed: Pod db: spec.nodeName is w2, expected w1'],
   ['distinct: { spec.nodeName: 2 }', 'passed: some: 2 found; spec.nodeName has 2 distinct values'],
   ['distinct: { spec.nodeName: 3 }', 'failed: spec.nodeName has 2 distinct values, expected 3'],

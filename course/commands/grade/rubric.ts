@@ -8,7 +8,7 @@ import * as z from 'zod'
 import { type AndamioError, usageError } from '../../../engine/errors.ts'
 import { InventoryDocument, InventoryError } from '../../../engine/inventory/document.ts'
 import { listOf, strictObject } from '../../../engine/inventory/provider-fields.ts'
-import { reportIssue } from '../../../engine/inventory/schema.ts'
+import { reportIssues } from '../../../engine/inventory/schema.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
 import {
   actionPattern,
@@ -28,7 +28,7 @@ const forms = formsWith({
   id: name.describe('Unique in the rubric; the heading of its column in the CSV.'),
   title: text.optional(),
   points: between('a number of points', 0, 1000),
-  hint: text.optional().describe('Shown if the check fails.'),
+  hint: text.optional().describe('Shown if the check fails. {name} stands for the object that has failed it.'),
 })
 
 const rubricOf = <T extends z.ZodType>(check: T) =>
@@ -139,21 +139,6 @@ function findUnknownVerb(action: string): { readonly verb: string; readonly hint
     ?.split(',')
     .find(one => !known.includes(one))
   return verb === undefined ? undefined : { verb, hint: didYouMean(verb, known, 'the verbs') }
-}
-
-/** For a union, reports the issues of the alternative whose type matches the value. */
-function reportIssues(
-  document: InventoryDocument,
-  issues: readonly z.core.$ZodIssue[] | undefined,
-  within: readonly PropertyKey[],
-): void {
-  const isOtherType = ({ code, path }: z.core.$ZodIssue) => path.length === 0 && /^invalid_(type|union)$/.test(code)
-  for (const issue of issues ?? []) {
-    const path = [...within, ...issue.path]
-    const meant = issue.code === 'invalid_union' ? issue.errors.find(errors => !errors.some(isOtherType)) : undefined
-    if (meant) reportIssues(document, meant, path)
-    else reportIssue(document, { ...issue, path })
-  }
 }
 
 function rubricInvalid({ failure, problems }: InventoryError): AndamioError {
