@@ -16,6 +16,8 @@ export interface AppEntry {
   readonly images?: Readonly<Record<string, ImageEntry | ArchiveEntry>> | undefined
   /** Commands that run on this machine, in order, before the images are built. */
   readonly prebuild?: readonly PrebuildEntry[] | undefined
+  /** Requests and commands that decide whether the app works, as they are written. */
+  readonly test?: readonly unknown[] | undefined
   /** Files, folders and patterns that the app's programs reload. `--watch` writes them into the running containers. */
   readonly sync?: readonly string[] | undefined
   /** Images that are not built, even if the folder has a Dockerfile for them. */

@@ -78,6 +78,8 @@ const app = strictObject('a folder, or { manifests, images, ... }', {
   namespace: namespace.optional(),
   images: z.record(z.string(), image, { error: 'images, each as `name: build context`' }).check(atMost(200)).optional(),
   prebuild: listOf('commands, each as `- run: COMMAND`', command).optional(),
+  // The lab validates each check, because their forms are about Kubernetes.
+  test: listOf('checks, such as [{ http: service/web }]', z.unknown()).optional(),
   sync: paths.optional(),
   pull: listOf('image names', text('an image name')).optional(),
   requires: listOf('systems or apps', text('a name')).optional(),

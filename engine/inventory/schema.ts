@@ -122,7 +122,7 @@ function providerOf(
   return available.find(known => known === closest(String(given), available))
 }
 
-type ProblemSink = Pick<InventoryDocument, 'value' | 'problem'>
+type ProblemSink = Pick<InventoryDocument, 'problem'> & { readonly value: unknown }
 
 /** For a union, reports the issues of the alternative whose type matches the value. */
 export function reportIssues(

@@ -1,7 +1,7 @@
 import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http'
 import { request as requestByTls } from 'node:https'
 import { isIP } from 'node:net'
-import { Readable } from 'node:stream'
+import { type Duplex, Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { unlessAborted, withTimeout } from '../../engine/connection/failures.ts'
 import { waitForResponse } from '../../engine/connection/http-response.ts'
@@ -17,7 +17,9 @@ export interface ConnectOptions {
   readonly ca?: string
 }
 
-interface HttpOptions extends ConnectOptions {
+export interface HttpOptions extends ConnectOptions {
+  /** Opens the connection for a port of the URL, in place of a connection to its host. */
+  readonly connect?: (port: number) => Promise<Duplex>
   readonly headers?: OutgoingHttpHeaders
   /** Accepts any certificate. Only for a request without credentials. */
   readonly insecure?: boolean
@@ -33,9 +35,9 @@ interface HttpOptions extends ConnectOptions {
  * no response. The caller must read or destroy the response body.
  */
 export async function sendRequest(
-  method: 'GET' | 'POST' | 'PUT' | 'DELETE',
+  method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE',
   url: string,
-  { headers = {}, body, limitMs, run, ca, address, insecure }: HttpOptions,
+  { headers = {}, body, limitMs, run, ca, address, insecure, connect }: HttpOptions,
 ): Promise<IncomingMessage> {
   const timeout = withTimeout(run.signal, limitMs)
   const { protocol, hostname, port } = new URL(url)
@@ -43,7 +45,8 @@ export async function sendRequest(
   const secure = protocol === 'https:'
   const defaultPort = secure ? 443 : 80
   try {
-    const connecting = run.ports.connect(address ?? host, Number(port || defaultPort))
+    const portNumber = Number(port || defaultPort)
+    const connecting = connect ? connect(portNumber) : run.ports.connect(address ?? host, portNumber)
     const socket = await unlessAborted(timeout, connecting, late => late.destroy())
     const createConnection = () =>
       secure

@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { parse } from 'yaml'
@@ -10,7 +10,7 @@ const guide = readFileSync(new URL('../../docs/guides/apps.md', import.meta.url)
 const example: Files = Object.fromEntries(
   [...guide.matchAll(/^`(guestbook\/\S+)`:\n\n```\w+\n(.+?)^```$/gms)].map(([, path, text]) => [path, text]),
 )
-const [oneLine = '', ...entries] = guide.match(/^apps:[^`]+/gm) ?? []
+const [tested = '', oneLine = '', ...entries] = guide.match(/^apps:[^`]+/gm) ?? []
 const hosts = `lab: own
 provider: local
 hosts:
@@ -38,6 +38,31 @@ it('plans the example, and says what the guide shows', async () => {
   expect(output).toContain('base-python-3-13-slim')
   expect(output).toMatch(/image: registry\.lab\.internal\/guestbook:[0-9a-f]{16}/)
   expect(exit).toBe(2)
+})
+
+it("names the test's commands in the plan, and runs none", async () => {
+  const folder = project(`${tested}      - { run: 'touch ran; mysql -phunter2' }\n`)
+  const { exit, output } = await check(folder)
+  expect(output).toContain('its test sends POST /ada on service/guestbook its test runs on this machine: curl -fs')
+  expect(output).toContain('touch ran; mysql -p***')
+  expect([exit, existsSync(join(folder, 'guestbook/ran'))]).toEqual([2, false])
+})
+
+it.each([
+  ['{ http: service/gestbook }', /service\/gestbook, which the app does not have.*did you mean service\/guestbook/],
+  ['{ http: ingress/guestbook }', /ingress\/guestbook, which the app does not have/],
+  ['{ http: service/guestbook, port: 80 }', /the port 80 that service\/guestbook does not have.*8080/],
+  ['{ http: service/guestbook, namespace: shop }', /another namespace/],
+  ['{ run: ls, in: deployment/guestbook, container: web }', /the container web/],
+  ['{ run: ls, on: workers }', /a test cannot run on hosts place lab.yaml:5:65/],
+  ['{ run: ls, disturbs: true }', /cannot stop things/],
+  ['{ verify: S1-A1 }', /either `http` or `run`/],
+  ['curl localhost', /either `http` or `run`/],
+  ['{ http: service/guestbook, body: ada }', /a GET sends no body/],
+  ['{ http: service/guestbook, expect: { body: { contain: a } } }', /did you mean contains/],
+])('refuses the check %s in the plan', async (text, message) => {
+  const result = await check(project(`apps: { guestbook: { folder: ./guestbook, test: [${text}] } }`))
+  expect(result).toEqual({ exit: 64, output: expect.stringMatching(message) })
 })
 
 it('accepts the entries of the guide', () => {

@@ -12,6 +12,7 @@ import { desiredVersion } from '../../kube/source.ts'
 import type { AnySystem } from '../../kube/systems/system.ts'
 import { labObjects } from '../../roles/manifests/role.ts'
 import type { App } from '../apps/read/app.ts'
+import { validateTests } from '../apps/read/test-forms.ts'
 import { systems } from './lab-systems.ts'
 import * as roles from './roles.ts'
 import { ingress } from './systems.ts'
@@ -26,6 +27,7 @@ const appName = /^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$/
 
 /** Checks of `apps` beyond its schema. */
 export function validateApps({ apps = {} }: LabHosts, refuse: ReportInventoryProblem): void {
+  validateTests(apps, refuse)
   for (const [name, entry] of Object.entries(apps)) {
     const path = ['apps', name]
     if (!appName.test(name))

@@ -5,8 +5,10 @@ import { AddressesOf } from '../../engine/inventory/lab.ts'
 import { providerNames } from '../../engine/inventory/provider-fields.ts'
 import { schemaFor } from '../../engine/inventory/schema.ts'
 import type { Var } from '../../engine/play/roles/role.ts'
+import { fieldAt } from '../../kube/manifest/read/parsed.ts'
 import { upstreamVars } from '../../kube/upstream.ts'
 import { accessFields } from '../../kube/upstream-access.ts'
+import { testShape } from '../apps/read/test-forms.ts'
 import { systems } from '../inventory/lab-systems.ts'
 import * as roles from '../inventory/roles.ts'
 
@@ -64,7 +66,10 @@ function describeVars(): Schema {
 }
 
 export function generateSchema(): Schema {
-  const common = convert(schemaFor(undefined))
+  // Converted together, because both have definitions. The engine leaves the checks of an app's test to the lab.
+  const { definitions, properties, ...root } = convert(z.object({ common: schemaFor(undefined), test: testShape }))
+  const { common, test } = properties as Record<'common' | 'test', Schema>
+  Object.assign(fieldAt(common, ['properties', 'apps', 'additionalProperties', 'properties']) as Schema, { test })
   const allOf = providerNames.map(name => {
     const { hosts = {}, [name]: settings = {} } = convert(schemaFor(name)).properties ?? {}
     return {
@@ -75,9 +80,10 @@ export function generateSchema(): Schema {
   })
   return {
     title: 'andamio inventory',
+    ...root,
     ...common,
     properties: { ...common.properties, provider: { enum: providerNames }, source: { enum: ['mirror', 'upstream'] } },
     allOf,
-    definitions: { ...(common.definitions as object), vars: describeVars() },
+    definitions: { ...(definitions as object), vars: describeVars() },
   }
 }

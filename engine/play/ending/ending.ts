@@ -15,6 +15,7 @@ export class Ending {
   readonly #run: { readonly emit: Emit }
   /** Several steps may meet the same blocker. */
   readonly #blockers = new Set<string>()
+  #outcome: string | undefined
 
   constructor(run: { readonly emit: Emit }) {
     this.#run = run
@@ -22,7 +23,13 @@ export class Ending {
 
   /** Completes the last line after `Done: `, unless the run fails: `the lab "shop" is stopped`. The last call counts. */
   conclude(outcome: string): void {
+    this.#outcome = outcome
     this.note(outcome, { entry: { kind: 'outcome', key: 'outcome' } })
+  }
+
+  /** Adds to the last line what the run has not shown: `shop has no test`. */
+  qualify(caveat: string): void {
+    if (this.#outcome !== undefined) this.conclude(`${this.#outcome}; ${caveat}`)
   }
 
   /** Adds a row to the closing table. `label` is its key: `hosts`, `file`. */

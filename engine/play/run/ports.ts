@@ -97,6 +97,11 @@ export class Ports {
     return this.#connect(raceRoutes, target, port, remoteAddress)
   }
 
+  /** Like `connect`, but slower at first, because it never opens a second connection that would stay empty. */
+  connectOnce(target: string, port: number): Promise<Duplex> {
+    return this.#connect(tryRoutesInTurn, target, port)
+  }
+
   /** Like `connect`, but always through SSH, which encrypts the way to the lab. */
   async tunnel(target: string, port: number, remoteAddress?: string): Promise<Duplex> {
     this.#requireRunning(target)
@@ -131,17 +136,27 @@ export class Ports {
   }
 
   /** Forwards a loopback port (0 for any free one) until the run ends or `signal` aborts. Rejects if it cannot listen. */
-  async forward(
+  forward(
     localPort: number,
     target: string,
     port: number,
     onFailure?: (error: Error) => void,
     signal?: AbortSignal,
   ): Promise<SocketAddress> {
+    return this.forwardTo(localPort, () => this.connectOnce(target, port), onFailure, signal)
+  }
+
+  /** Like `forward`, but `open` makes the connection for each client. */
+  async forwardTo(
+    localPort: number,
+    open: () => Promise<Duplex>,
+    onFailure?: (error: Error) => void,
+    signal?: AbortSignal,
+  ): Promise<SocketAddress> {
     const accept = (client: Socket): void => {
       this.#clients.add(client)
       client.on('error', () => client.destroy()).on('close', () => this.#clients.delete(client))
-      this.#connect(tryRoutesInTurn, target, port).then(
+      open().then(
         remote => relay(client, remote),
         error => {
           client.destroy()

@@ -50,6 +50,7 @@ const idle: readonly (readonly [AppEntry, string])[] = [
   [{ namespace: 'shop' }, 'its own: own'],
   [{ sync: ['./wbe/**/*.py'] }, 'does not exist'],
   [{ sync: ['./notes'] }, 'context of no build'],
+  [{ test: [{ http: 'service/web' }] }, 'service/web, which the app does not have'],
   [{ release: 'a' }, 'only for a chart'],
   [{ repository: 'a' }, 'only for a chart'],
   [{ version: '1.0.0' }, 'only for a chart'],

@@ -22,6 +22,7 @@ import { isWellKnown } from '../read/dockerfile-matching.ts'
 import { arePlain } from '../read/manifest-search.ts'
 import { isInside, listProjectFiles } from '../read/project.ts'
 import { isOmittedBy, namesOf } from '../read/secrets-and-configmaps.ts'
+import { checkTargets } from '../read/test-field.ts'
 import type { Words } from './wording/table.ts'
 
 interface Facts extends App {
@@ -51,6 +52,11 @@ export const effectChecks: Readonly<Record<keyof AppEntry, Check | string>> = {
   publish: 'a name that is not built is refused when the app is read',
   prebuild: 'its commands run, whatever uses their outputs',
   publicFiles: 'with a wrong path, the image is refused',
+  test: ({ entry, documents }) =>
+    checkTargets(
+      entry,
+      documents.map(({ object }) => object),
+    ),
   release: needsChart('release'),
   repository: needsChart('repository'),
   values: app => [...needsChart('values')(app), ...checkValues(app)],

@@ -20,6 +20,7 @@ import { systems } from '../../inventory/lab-systems.ts'
 import * as roles from '../../inventory/roles.ts'
 import type { App } from '../read/app.ts'
 import type { BuildOf } from '../read/dockerfile.ts'
+import { describeTest } from '../read/test-field.ts'
 import type { Warning } from '../warnings.ts'
 import { checkBuildSettings } from './build-settings.ts'
 import type { Finding } from './finding.ts'
@@ -171,7 +172,7 @@ const describeApps = (apps: readonly App[], images: readonly AppImageUse[], warn
           images.filter(({ declared }) => declared.bundle.system === name),
           listLoadedNames(run.stateFolder),
         )
-        const text = `App ${name}: ${[...new Set(app.notes), ...origins].join('\n')}`
+        const text = `App ${name}: ${[...new Set(app.notes), ...origins, ...describeTest(app.entry)].join('\n')}`
         run.emit({ type: 'notice', level: 'info', text, data: { app: name, requires: [...requires] } })
       }
       for (const warning of warnings) run.emit(warning)

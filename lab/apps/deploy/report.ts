@@ -11,6 +11,7 @@ import { requiresApp } from '../../../kube/manifest/pipeline.ts'
 import { manifests } from '../../../roles/manifests/role.ts'
 import { serviceName } from '../../inventory/client-ports.ts'
 import { ranks, suggestForward } from '../../steps/access/what-now.ts'
+import { summarizeTests } from '../observe/app-test/summary.ts'
 import { awaitVerdicts, type Judged } from '../observe/await-verdicts.ts'
 import { type Response, servicesOf } from '../observe/observation.ts'
 import { type AppPort, listPorts } from '../observe/ports.ts'
@@ -18,16 +19,17 @@ import { toError, toJson, type Verdict } from '../observe/verdict.ts'
 
 const title = 'Check the apps'
 
-/** Lets a run succeed only if its apps work. Changes nothing. */
-export const checkApps = ({ isRepeatable = true } = {}): Step =>
+/** Lets a run succeed only if its apps work. Only an app's own test may change something, and not after a restore. */
+export const checkApps = ({ isRestore = false } = {}): Step =>
   defineStep({
     title,
     judges: true,
     async perform(run) {
       const { check, onlyRoles } = run.options
       if (check || run.hosts.isPartial || onlyRoles?.includes(manifests.name) === false) return
-      if (!isRepeatable) run.ending.isRepeatable = false
-      const judged = await awaitVerdicts(run, (app, catalog) => findFailedWait(run, app, catalog) !== undefined)
+      if (isRestore) run.ending.isRepeatable = false
+      const scope = isRestore ? 'reads' : 'all'
+      const judged = await awaitVerdicts(run, scope, (app, catalog) => findFailedWait(run, app, catalog) !== undefined)
       const unreported: Verdict[] = []
       for (const { verdict, observation } of judged) {
         const { app, catalog } = observation
@@ -36,6 +38,7 @@ export const checkApps = ({ isRepeatable = true } = {}): Step =>
         else if (failed !== app) run.ending.warn(`${app} was not deployed, because it requires ${failed}.`)
         await printAddresses(run, { observation, verdict: failed === app ? { ...verdict, state: 'fails' } : verdict })
       }
+      summarizeTests(run, unreported)
       await reportVerdicts(run, unreported)
     },
   })

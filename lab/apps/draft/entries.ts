@@ -44,6 +44,7 @@ import { findDeployments, objectsIn } from '../read/manifest-search.ts'
 import { composeNames } from '../read/misnamed-files.ts'
 import { wantsNginx } from '../read/platform.ts'
 import { isInside, listProjectFiles } from '../read/project.ts'
+import { draftTest } from '../read/test-field.ts'
 import { findComposeFiles, readCompose } from './compose/config.ts'
 import { convertCompose, isConverted } from './compose/convert.ts'
 import {
@@ -177,6 +178,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
         base,
       ),
       ...formatPrebuild(scriptBuilds, [...own.values()].flat(), base),
+      ...formatTest(part.objects),
       ...(pulled.size > 0 ? [`# pulled: ${[...pulled].join(', ')}`] : []),
     ]
     return (lab: LabAddresses) =>
@@ -350,6 +352,12 @@ function formatPrebuild(all: readonly ScriptBuild[], images: readonly ImageEntry
   ].map(line => `# ${line}`)
 }
 
+/** A comment, because only the author knows what the app should answer. */
+function formatTest(objects: readonly AnyObject[]): readonly string[] {
+  const line = draftTest(objects)
+  return line === undefined ? [] : [`# ${line}`]
+}
+
 function findBuildErrors(key: string, image: ImageEntry, offered: readonly ScriptBuild[] = []): readonly string[] {
   function advise(source: string): string | undefined {
     const script = offered.find(({ creates }) => creates.some(path => isInside(join(image.context, source), path)))
@@ -409,6 +417,7 @@ async function draftFromCompose(
     ...formatSection('images', imageLines.flat()),
     ...formatSync(new Map(built), objects, base),
     ...(pull.length > 0 || images.length === 0 ? [`pull: [${pull.map(formatScalar).join(', ')}]`] : []),
+    ...formatTest(objects),
   ])
   return { formatLines: () => lines, objects, hasBuilds: images.length > 0, warnings, files, forwards }
 }

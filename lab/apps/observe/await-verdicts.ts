@@ -19,6 +19,7 @@ import { chosenSystems, systems } from '../../inventory/lab-systems.ts'
 import { hasCluster } from '../../inventory/own-roles.ts'
 import { isServerError, sendRequests } from './addresses.ts'
 import { readAnnouncing } from './announcement-rules.ts'
+import { AppTester, type TestScope } from './app-test/tester.ts'
 import { type History, type Observation, observe } from './observation.ts'
 import type { AppProblem } from './problem.ts'
 import { judge, type Verdict } from './verdict.ts'
@@ -37,12 +38,15 @@ const listApps = (run: Run): readonly string[] =>
     : []
 
 /** The verdicts on this moment. */
-export async function readVerdicts(run: Run): Promise<readonly Judged[]> {
+export async function readVerdicts(run: Run, scope: TestScope = 'reads'): Promise<readonly Judged[]> {
   const apps = listApps(run)
   if (apps.length === 0) return []
   const reader = await clusterOf(run)
   const observations = await observe(run, reader, labObjects(run.view(sharedTarget)), apps)
-  return Promise.all(observations.map(observation => requestAndJudge(run, reader, observation, undefined)))
+  const tester = new AppTester(run, reader, scope)
+  return Promise.all(
+    observations.map(async seen => tester.addTest(await requestAndJudge(run, reader, seen, undefined))),
+  )
 }
 
 /** An app gets no request while its workloads or Services are starting. */
@@ -73,6 +77,7 @@ async function addLastWords(reader: ClusterReader, problem: AppProblem): Promise
 /** Waits for apps that are starting, but not for those that `hasFailed` already. */
 export async function awaitVerdicts(
   run: Run,
+  scope: TestScope,
   hasFailed: (app: string, catalog: Catalog) => boolean,
 ): Promise<readonly Judged[]> {
   const apps = listApps(run)
@@ -81,17 +86,18 @@ export async function awaitVerdicts(
   const [reader, catalog] = [await clusterOf(run), labObjects(view)]
   const limitSeconds = view.varsOf(manifests).readySeconds
   const watch = new Watch(run, reader, catalog, limitSeconds)
+  const tester = new AppTester(run, reader, scope)
   const judged = new Map<string, Judged>()
   const isOpen = (app: string): boolean => (judged.get(app)?.verdict.state ?? 'starting') === 'starting'
   async function look(isPatient: boolean): Promise<void> {
     const observations = await observe(run, reader, catalog, apps.filter(isOpen))
     await watch.record(observations)
-    for (const each of await Promise.all(
-      observations.map(seen =>
-        requestAndJudge(run, reader, seen, isPatient && !hasFailed(seen.app, catalog) ? watch : undefined),
-      ),
-    ))
-      judged.set(each.verdict.app, each)
+    const verdicts = observations.map(async seen => {
+      if (hasFailed(seen.app, catalog)) return requestAndJudge(run, reader, seen, undefined)
+      const history = isPatient ? watch : undefined
+      return tester.addTest(await requestAndJudge(run, reader, seen, history), history)
+    })
+    for (const each of await Promise.all(verdicts)) judged.set(each.verdict.app, each)
   }
   const onChange = (why: string) => run.reach().waiting(cluster.name, 'the apps to work', limitSeconds, why)
   await pollUntil({ limitSeconds, everySeconds: 1, signal: run.signal, onChange }, async () => {

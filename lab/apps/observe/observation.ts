@@ -195,7 +195,7 @@ export async function observe(
   }))
 }
 
-function belongsTo(pod: Pod, workload: AnyObject): boolean {
+export function belongsTo(pod: Pod, workload: AnyObject): boolean {
   if (kindOf(workload) === 'Pod') return keyOf(refOf(pod)) === keyOf(refOf(workload))
   const selector = selectorOf(workload)
   return pod.metadata.namespace === workload.metadata.namespace && matches(selector, pod.metadata.labels ?? {})

@@ -13,7 +13,7 @@ import type { AppProblem } from './problem.ts'
 import { isMeantToBeIdle } from './service-rules.ts'
 
 /** How long an error must last after everything has started. A program that is starting answers with 503 itself. */
-const errorSeconds = { unavailable: 120, other: 15 }
+export const errorSeconds = { unavailable: 120, other: 15 }
 
 export const findRequestProblems = (observation: Observation, history: History | undefined): readonly AppProblem[] =>
   observation.responses.flatMap(response => examine(response, observation, history) ?? [])

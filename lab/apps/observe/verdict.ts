@@ -13,6 +13,8 @@ export interface Verdict {
   readonly state: 'works' | 'fails' | 'unknown' | 'starting'
   /** The likely cause of the others comes first, and warnings last. */
   readonly problems: readonly AppProblem[]
+  /** Set if the app's own test has run: its checks by name. */
+  readonly test?: Readonly<Record<'passed' | 'leftOut', readonly string[]>>
 }
 
 /** Without a history, nothing is awaited: the verdict is on this moment. */
@@ -24,8 +26,12 @@ export function judge(observation: Observation, history?: History): Verdict {
   const ofClients = earlier.some(isError)
     ? []
     : [...findRequestProblems(observation, history), ...findAnnouncementProblems(observation)]
-  const problems = [...earlier, ...ofClients].sort((one, other) => rankOf(one) - rankOf(other))
-  return { app: observation.app, state: stateOf(problems), problems }
+  return toVerdict(observation.app, [...earlier, ...ofClients])
+}
+
+export function toVerdict(app: string, found: readonly AppProblem[]): Verdict {
+  const problems = found.toSorted((one, other) => rankOf(one) - rankOf(other))
+  return { app, state: stateOf(problems), problems }
 }
 
 const isFailure = (problem: AppProblem): boolean => isError(problem) && !problem.isPending && !problem.isUnknown
@@ -49,9 +55,10 @@ export function toError({ app, state, problems }: Verdict): AndamioError {
 }
 
 /** `data.verdict` of a notice. Its fields are public API. */
-export const toJson = ({ app, state, problems }: Verdict) => ({
+export const toJson = ({ app, state, problems, test }: Verdict) => ({
   app,
   state,
+  test: test ? { passed: [...test.passed], leftOut: [...test.leftOut] } : null,
   problems: problems.map(({ object, message, cause, stderr = [], next, place, severity = 'error' }) => ({
     object,
     severity,

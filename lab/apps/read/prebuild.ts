@@ -29,7 +29,7 @@ export interface Prebuild extends PrebuildEntry {
 }
 
 /** A command is not confined as a build is, so only the user's own project may have one. */
-const isSubmission = (): boolean => areBuildsUntrusted() || submissionFolder() !== undefined
+export const isSubmission = (): boolean => areBuildsUntrusted() || submissionFolder() !== undefined
 
 export function readPrebuild(
   { prebuild = [], folder = '.' }: AppEntry,

@@ -16,5 +16,5 @@ export async function restoreSteps(
   // What the plays of up would do depends on the objects in the snapshot, which only a running cluster can read.
   if (options.check) return [...first, hosts(), own.beforeControlPlane, own.afterControlPlane]
   // The apps are checked before the first change. At the verdict, a second restore would replace the data again.
-  return [deployment.prepare(), ...first, ...(await stepsFor(own)), whatNow(), checkApps({ isRepeatable: false })]
+  return [deployment.prepare(), ...first, ...(await stepsFor(own)), whatNow(), checkApps({ isRestore: true })]
 }

@@ -11,6 +11,7 @@ import { cluster } from '../../../kube/api/cluster.ts'
 import { conditionOf, type Node, type Pod } from '../../../kube/api/objects.ts'
 import { formatRestarts, podState } from '../../../kube/api/readiness.ts'
 import { findUnserved } from '../../apps/deploy/unserved.ts'
+import { summarizeTests } from '../../apps/observe/app-test/summary.ts'
 import { toError, toJson } from '../../apps/observe/verdict.ts'
 import { hasCluster } from '../../inventory/own-roles.ts'
 import { withOtherLabs } from '../../steps/access/other-labs.ts'
@@ -64,6 +65,7 @@ async function showStatus(run: Run, playsOfUp: PlaysOfUp | undefined): Promise<v
   stopIfFailed(run)
   requireReady(run, state)
   reportWorking(run, [...state.causes, ...warnings], 'the cluster works')
+  summarizeTests(run, state.verdicts)
 }
 
 /** After an unfinished run, the hosts and pods may still have the old configuration, so only `observed` is claimed. */

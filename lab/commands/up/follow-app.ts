@@ -17,8 +17,10 @@ import { clusterOf } from '../../../kube/checks/cluster-reader.ts'
 import { ContainerWriter, idOf } from '../../../kube/nodes/container-files.ts'
 import { containersIn, keyFor } from '../../../kube/systems/images.ts'
 import { buildsOf, selectedAppFact } from '../../../kube/systems/system.ts'
+import type { TestScope } from '../../apps/observe/app-test/tester.ts'
 import { readVerdicts } from '../../apps/observe/await-verdicts.ts'
 import { toError } from '../../apps/observe/verdict.ts'
+import { onlyReads, readTest } from '../../apps/read/test-field.ts'
 import { objectsOf } from '../../inventory/lab-apps.ts'
 import { findPods, printLogs } from '../logs/logs.ts'
 import { followVerdict } from './follow-verdict.ts'
@@ -181,14 +183,15 @@ function printVerdicts(
     pods,
     live,
     signal: run.signal,
-    readFailure: () => readFailure(run, app),
+    readFailure: () => readFailure(run, app, 'reads'),
+    runTest: readTest(run.lab.apps?.[app]).every(onlyReads) ? undefined : () => readFailure(run, app, 'all'),
     print: failure => print(failure ? failureText(failure, status, env).trimEnd() : `The app ${app} works.`),
   })
 }
 
-async function readFailure(run: Run, app: string): Promise<Failure | undefined> {
+async function readFailure(run: Run, app: string, scope: TestScope): Promise<Failure | undefined> {
   try {
-    const [judged] = await readVerdicts(run)
+    const [judged] = await readVerdicts(run, scope)
     return judged && judged.verdict.state !== 'works' ? toError(judged.verdict).failure : undefined
   } catch (error) {
     return {

@@ -11,6 +11,8 @@ interface Following {
   readonly signal: AbortSignal
   /** Undefined if the app works. */
   readFailure(): Promise<Failure | undefined>
+  /** Like `readFailure`, with the checks of the app's test that may change data. Undefined if it has none. */
+  readonly runTest?: (() => Promise<Failure | undefined>) | undefined
   print(failure: Failure | undefined): void
 }
 
@@ -19,10 +21,13 @@ const defaultMs = { notice: 1000, reload: 10_000, retry: 2000 }
 
 /** Prints the verdict after each edit, and whenever it changes. */
 export async function followVerdict(following: Following, ms = defaultMs): Promise<void> {
-  const { pods, live, signal, readFailure, print } = following
+  const { pods, live, signal, readFailure, runTest, print } = following
   const causes = new EventEmitter()
   let printed: string | undefined
   let since = 0
+  // The test runs after an edit until the program has had its time to reload. Its last result then stands.
+  let isTestDue = false
+  let testFailure: Failure | undefined
   const noteCause = () => {
     since = performance.now()
     causes.emit('cause')
@@ -30,6 +35,7 @@ export async function followVerdict(following: Following, ms = defaultMs): Promi
   pods.on('health', noteCause)
   live.on('synced', () => {
     printed = undefined
+    isTestDue = true
     noteCause()
   })
   const awaitCause = () => once(causes, 'cause', { signal })
@@ -38,9 +44,13 @@ export async function followVerdict(following: Following, ms = defaultMs): Promi
   for (;;) {
     while (performance.now() < since + ms.notice) await pauseUntil(since + ms.notice)
     const [asked, hasReloaded] = [since, performance.now() > since + ms.reload]
-    const failure = await readFailure()
+    const appFailure = await readFailure()
+    const isTested = isTestDue && !appFailure
+    if (isTested) testFailure = await runTest?.()
     // The answer may be about the files before an edit.
     if (since !== asked) continue
+    if (isTested && hasReloaded) isTestDue = false
+    const failure = appFailure ?? testFailure
     const summary = failure?.message ?? ''
     if (summary !== printed && (!failure || hasReloaded)) {
       print(failure)

@@ -1,0 +1,71 @@
+/** What a failed check shows: the app's answer and the logs of its pods, without secrets. */
+import { clip } from '../../../../engine/report/text.ts'
+import { sanitizeForLog } from '../../../../engine/shell/redact.ts'
+import type { Pod } from '../../../../kube/api/objects.ts'
+import type { ClusterReader } from '../../../../kube/api/reader.ts'
+import { maskPasswordsIn, secretsInCommand, secretsOf } from '../../../../kube/manifest/passwords.ts'
+import { lastWords, readLog } from '../../../../kube/manifest/pod-failures/evidence.ts'
+import { mappingAt } from '../../../../kube/manifest/selectors.ts'
+import { listOwnSettings } from '../../../../kube/manifest/service-addresses.ts'
+import type { TestCheck } from '../../read/test-forms.ts'
+import { declaredBy, type Observation } from '../observation.ts'
+
+type Mask = (text: string) => string
+
+/** A shorter value of a Secret, such as `postgres`, is masked only if its key says that it is secret. */
+const longValue = 16
+
+/** Masks the run's secrets, and also those in the app's manifests and in the check: a command may print any of them. */
+export function createMask(check: TestCheck, observation: Observation): Mask {
+  const inObjects = declaredBy(observation).flatMap(({ object }) => {
+    if (object.kind !== 'Secret') return listOwnSettings(object).flatMap(([name, value]) => secretsOf(name, value))
+    const decoded = Object.entries(mappingAt(object, 'data')).map(([key, value]) => [
+      key,
+      Buffer.from(`${value}`, 'base64'),
+    ])
+    return [...decoded, ...Object.entries(mappingAt(object, 'stringData'))].flatMap(([key, value]) => [
+      ...secretsOf(`${key}`, `${value}`),
+      ...(`${value}`.length >= longValue ? [`${value}`] : []),
+    ])
+  })
+  const inCheck =
+    'http' in check
+      ? Object.entries(check.headers ?? {}).flatMap(([name, value]) => [
+          ...secretsInCommand([`${name}: ${value}`]),
+          ...secretsOf(name, value),
+        ])
+      : secretsInCommand([check.run])
+  return text => maskPasswordsIn(sanitizeForLog(sanitizeForLog(text, [...inObjects, ...inCheck])))
+}
+
+const shown = { lines: 4, columns: 200, pods: 2 }
+/** Only this much is searched for secrets. It is cut to its size afterwards, so that no part of one remains. */
+const maxLength = 100_000
+
+/** The beginning of a body, or the end of a command's output. */
+export function quoteOutput(check: TestCheck, text: string, mask: Mask): readonly string[] {
+  if ('http' in check) {
+    const body = mask(text.slice(0, maxLength)).replaceAll(/\s+/g, ' ')
+    return body === '' ? [] : [`body: ${clip(body, shown.columns)}`]
+  }
+  const lines = mask(text.slice(-maxLength)).split('\n')
+  return lines
+    .filter(line => line.trim() !== '')
+    .slice(-shown.lines)
+    .map(line => clip(line, shown.columns))
+}
+
+const maxLogs = 12
+
+/** It is unknown which of several pods has answered, so those whose logs name an error are preferred. */
+export async function quoteLogs(reader: ClusterReader, pods: readonly Pod[], mask: Mask): Promise<readonly string[]> {
+  const logs = await Promise.all(
+    pods.slice(0, maxLogs).map(async pod => {
+      const container = pod.spec.containers[0]?.name ?? ''
+      return lastWords(container, mask(await readLog(reader, pod, container)))
+    }),
+  )
+  const withErrors = logs.filter(lines => lines.some(line => /error|exception/i.test(line)))
+  const chosen = (withErrors.length > 0 ? withErrors : logs).filter(({ length }) => length > 0)
+  return [...new Set(chosen.slice(0, shown.pods).flat())]
+}
