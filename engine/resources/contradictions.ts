@@ -64,7 +64,8 @@ const wishesByKind: Readonly<Record<string, (resource: AnyResource) => Readonly<
   'apt-repository': onlyExistence,
   group: accountWishes,
   mount: onlyExistence,
-  'nfs-export': onlyExistence,
+  // Its options are known before the addresses in its file are.
+  'nfs-export': resource => ({ [`nfs-export ${resource.id}`]: { ...existenceOf(resource), ...Object(resource.wish) } }),
   sysctl: resource =>
     Object.fromEntries(
       changesFrom(resource, absent)

@@ -153,6 +153,7 @@ function exportTo(path: string, grants: Grants, others: Eventual<OtherClients>):
     id: path,
     probe: exportProbe(path, file.path),
     health: exportHealth(path, to),
+    wish: { options: optionsOf('') },
     ...(others === 'removed' && {
       grants,
       join: (later: NfsExport) => {

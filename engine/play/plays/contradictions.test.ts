@@ -126,6 +126,25 @@ test("a user's role that contradicts a shipped one is refused before any host is
   expect(failure?.next).toContain('set the variable runtime.config')
 })
 
+test('so is an export with other options, though the shipped role waits for facts and addresses', async () => {
+  const storage = defineRole({
+    name: 'storage',
+    resources: (_, { facts }) => {
+      const to = facts.map(({ hostname }) => [hostname])
+      return [shipped.nfsExport({ path: '/srv/share', to: to.value ?? to, options: ['rw'] })]
+    },
+  })
+  const entries = [
+    { role: roleOf('mine', share(['ro'])), on: ['all'], index: 0, place: '', stage: 'after-cluster' as const },
+  ]
+  const steps = [
+    validateRoles(entries),
+    play('Export', { on: 'all', roles: [storage] }),
+    playAssigned('Roles', entries),
+  ]
+  expect(await plan(steps)).toMatchObject({ exit: 64, failure: { message: expect.stringContaining('its options') } })
+})
+
 test('a shipped unit cannot be stopped, while shipped plays may differ among themselves', async () => {
   expect((await inTwoPlays(unit({ running: false }), runtime())).failure?.message).toContain('whether it runs')
   const steps = [

@@ -56,12 +56,13 @@ export const listDeclared = (run: Run, target: string, roles: readonly AnyRole[]
     }
   })
 
-/** Like `listDeclared`, without the roles that would declare something else if they knew a host's facts. */
+/** Like `listDeclared`, without users' roles that may declare something else if they knew a host's facts. */
 export const listCertain = (run: Run, target: string, roles: readonly AnyRole[]): readonly RoleResource[] =>
   roles.flatMap(role => {
     try {
       const { wanted, missed } = evaluateOnce(run, target, [role])
-      return missed.length > 0 ? [] : mergeDuplicates(wanted)
+      // Shipped roles pass a missing fact on as a late value.
+      return mergeDuplicates(wanted.filter(({ resource }) => missed.length === 0 || !resource.site))
     } catch {
       return []
     }
