@@ -6,8 +6,8 @@ import type { ClusterReader } from '../api/reader.ts'
 import { keepRunningBuilds } from './built-images.ts'
 import type { Catalog, ClusterIps, Declared } from './catalog.ts'
 import { hasForeignProvisioner, hasVolumeOf, keepClasses } from './claim-classes.ts'
-import { findFormerServers, runsDatabase } from './databases.ts'
-import { fileNodeOf, staysPut, usesHostPort, withFileNode, withNodeOfNeighbours } from './file-nodes.ts'
+import { findFormerServers } from './databases.ts'
+import { fileNodeOf, staysPut, withFileNode, withNodeOfNeighbours } from './file-nodes.ts'
 import { findAbandonedFields } from './kubectl-fields.ts'
 import { withField } from './normalize.ts'
 import {
@@ -22,6 +22,7 @@ import {
 import { keepGenerated } from './read/generated.ts'
 import { fieldAt } from './read/parsed.ts'
 import { configsOf, minReplicasOf, podTemplatePath, scaleTargetOf, stringsAt } from './references.ts'
+import { withSafeStrategy } from './safeguards.ts'
 
 /**
  * On a ConfigMap or Secret: how often we have changed its content. Unlike a hash, the number reveals nothing, and an
@@ -68,17 +69,6 @@ export async function readDesired(
   const replacement = withSafeStrategy(pinned, found?.isFull)
   const rivals = live ? scaled.formerAutoscalers : await findFormerServers(reader, catalog, object)
   return [live, { object: staysPut(live) ? scaled.object : replacement, replacement, rivals }]
-}
-
-/**
- * A rolling update starts the new pod while the old one is still there, even with `maxSurge: 0`. Two database servers
- * would then use the same files, and two pods that are tied to one node would need the same host port or memory.
- */
-function withSafeStrategy(object: AnyObject, isNodeFull = false): AnyObject {
-  const isExclusive = runsDatabase(object) || (fileNodeOf(object) !== undefined && (isNodeFull || usesHostPort(object)))
-  return kindOf(object) === 'Deployment' && isExclusive
-    ? withField(object, ['spec', 'strategy'], { type: 'Recreate' })
-    : object
 }
 
 /** The lab provisions the claims of its aliases, and of an app's class whose provisioner no lab has. */

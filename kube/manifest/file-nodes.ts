@@ -14,7 +14,7 @@ import { hostnameLabel, mappingAt } from './selectors.ts'
 export const fileNodesFact = defineFact<NonNullable<Catalog['fileNodes']>>('nodes with files')
 
 /** On a workload and its pods: the node that the lab, and not the manifest, has put into their node selector. */
-const fileNodeAnnotation = 'andamio.dev/files-on'
+export const fileNodeAnnotation = 'andamio.dev/files-on'
 
 export const fileNodeOf = (object: Pick<KubeObject, 'metadata'> | undefined): string | undefined =>
   object?.metadata.annotations?.[fileNodeAnnotation]

@@ -19,7 +19,7 @@ const keptPaths: readonly FieldSetPath[] = [
   fieldSetPath('metadata', 'annotations', restartAnnotation),
 ]
 
-function readLastApplied({ metadata }: AnyObject): unknown {
+export function readLastApplied({ metadata }: AnyObject): unknown {
   try {
     return JSON.parse(metadata.annotations?.['kubectl.kubernetes.io/last-applied-configuration'] ?? '{}')
   } catch {
