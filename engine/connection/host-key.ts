@@ -33,6 +33,7 @@ interface Source extends HostKeys {
   readonly file: string
   readonly malformed: readonly number[]
   readonly isEmpty: boolean
+  readonly hasUtf16: boolean
 }
 
 /** Verifies a host's key. Created from the current known_hosts files for each connection attempt. */
@@ -76,8 +77,8 @@ export class HostKeyCheck {
       [knownHostsFile, ...otherKnownHosts].map(async file => ({ file, known: await readKnownHosts(file) })),
     )
     const sources = files.map(({ file, known }): Source => {
-      const { entries, malformed } = known
-      return { file, malformed, isEmpty: entries.length + malformed.length === 0, ...keysOf(known, name) }
+      const { entries, malformed, hasUtf16 } = known
+      return { file, malformed, hasUtf16, isEmpty: entries.length + malformed.length === 0, ...keysOf(known, name) }
     })
     const withoutPort =
       nameWithoutPort === name ? [] : files.flatMap(({ known }) => keysOf(known, nameWithoutPort).trusted)
@@ -114,6 +115,14 @@ export class HostKeyCheck {
     return this.#refusal('changed')
   }
 
+  #adviseOnUnknownKey(): string {
+    const unread = this.#sources.find(({ hasUtf16 }) => hasUtf16)
+    if (unread) return `Save ${unread.file} as UTF-8: it has lines in UTF-16, which ssh does not read either.`
+    return this.#sources.some(({ authorities }) => authorities.length > 0)
+      ? `Host certificates are not supported. Fetch the key (ssh HOST cat /etc/ssh/ssh_host_ed25519_key.pub), and add it to ${this.#sources[0]?.file} after the name ${this.#name}.`
+      : 'Compare the fingerprint on the host (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then run again with --accept-new-host-keys.'
+  }
+
   #refusal(why: 'unknown' | 'changed' | 'revoked', key?: Buffer, revoked = ''): AndamioError {
     const presented = key ? `it presents ${keyType(key)} ${fingerprint(key)}` : 'it has no key of a known type'
     const known = this.#trusted.map(entry => `${entry.type} ${fingerprint(entry.key)}`).join(', ')
@@ -130,9 +139,7 @@ export class HostKeyCheck {
       unknown: {
         message: `The host key of ${this.#host} is not known`,
         cause: `${presented}; there is no key in ${describeSources(searched)}${malformedNote}`,
-        next: this.#sources.some(({ authorities }) => authorities.length > 0)
-          ? `Host certificates are not supported. Fetch the key (ssh HOST cat /etc/ssh/ssh_host_ed25519_key.pub), and add it to ${this.#sources[0]?.file} after the name ${this.#name}.`
-          : 'Compare the fingerprint on the host (ssh-keygen -lf /etc/ssh/ssh_host_ed25519_key.pub), then run again with --accept-new-host-keys.',
+        next: this.#adviseOnUnknownKey(),
       },
       changed: {
         message: `The host key of ${this.#host} has changed: another machine may be answering`,

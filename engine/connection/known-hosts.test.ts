@@ -177,6 +177,14 @@ describe('a host is accepted only with its key in known_hosts', () => {
     expect(error.cause).toContain(`${file} under ${here()}; unreadable lines: 1`)
     expect(error.next).toContain(`ssh-keygen -R '${here()}' -f ${file}`)
   })
+
+  test('the refusal names UTF-16 as the cause of an unknown key', async () => {
+    writeFileSync(file, `\uFEFF${line(here(), key)}`, 'utf16le')
+    const check = await HostKeyCheck.read('cp', endpoint())
+    await expect(check.verify(key.publicKey)).rejects.toMatchObject({
+      failure: { code: 'host-key-unknown', next: expect.stringContaining('UTF-16') },
+    })
+  })
 })
 
 describe('the file', () => {

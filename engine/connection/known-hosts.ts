@@ -19,6 +19,8 @@ interface KnownHosts {
   readonly entries: readonly KnownHost[]
   /** Numbers, from 1, of lines that are neither empty nor a comment nor a valid entry. They are ignored. */
   readonly malformed: readonly number[]
+  /** Some or all lines are in UTF-16, as PowerShell's `>>` writes them. Like ssh, we do not read those. */
+  readonly hasUtf16: boolean
   /** Entries by each of their names, in lower case, so that a lookup does not scan all lines. */
   readonly byName: ReadonlyMap<string, readonly KnownHost[]>
   /** Entries that must be compared one by one: hashed, or with patterns. */
@@ -43,7 +45,7 @@ function parseKnownHosts(text: string): KnownHosts {
     if (entry) entries.push(entry)
     else malformed.push(index + 1)
   })
-  return { entries, malformed, ...indexEntries(entries) }
+  return { entries, malformed, hasUtf16: /(\w\0){8}/.test(text), ...indexEntries(entries) }
 }
 
 function indexEntries(entries: readonly KnownHost[]): Pick<KnownHosts, 'byName' | 'others'> {
