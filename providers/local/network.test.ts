@@ -1,11 +1,17 @@
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
+import { identify } from '../../engine/process/identity.ts'
 import type { ApiProbe } from '../../engine/resource/probe.ts'
 import { absent, present } from '../../engine/resource/resource.ts'
+import { writeFileAtomically } from '../../engine/state/atomic.ts'
+import { labLayout } from '../../engine/state/layout.ts'
 import { forgetAddress, readRecord, subnetsOfOtherLabs, writeRecord } from '../../engine/state/subnet.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { labNetwork, type NetworkState, noLabNetwork } from './network.ts'
+import { rootlessNetworkDriver } from './user-network.ts'
 
 const folder = useEmptyFolder()
 
@@ -50,6 +56,20 @@ it('must be removed while any part of it exists', () => {
   const gone = noLabNetwork({ lab: 'unit-test', record: join(folder, 'network.json'), hosts: [] })
   expect(gone.diff(present({ ...whole, namespace: false }), still)).toHaveLength(1)
   expect(gone.diff(absent, still)).toEqual([])
+})
+
+it("ends a rootless lab's processes although its damaged record was deleted", async () => {
+  const lab = labLayout(join(folder, 'rootless'))
+  const keeper = spawn('sleep', ['60'])
+  onTestFinished(() => void keeper.kill())
+  const ended = once(keeper, 'exit')
+  writeFileAtomically(join(lab.uplink, 'keeper.json'), JSON.stringify(await identify(keeper.pid ?? 0)))
+  const spec = { lab: 'unit-test', record: lab.network, hosts: [] }
+  const driver = rootlessNetworkDriver(spec, lab, () => [])
+  expect(noLabNetwork(spec, driver).diff((await driver.read()) as never, still)).toHaveLength(1)
+  await driver.remove()
+  await ended
+  expect(await driver.read()).toEqual(absent)
 })
 
 it("remembers addresses, frees those of removed hosts, and knows the other labs' subnets", async () => {

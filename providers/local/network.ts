@@ -38,6 +38,8 @@ export type NetworkState = FirewallState & {
   readonly namespace: boolean
   readonly uplink: boolean
   readonly forwarding: boolean
+  /** It is ours even without a record, because it was found through the lab's state folder. */
+  readonly isOwn?: true
 }
 
 /** Reads, makes and removes a lab's network: on this machine for root, in namespaces for other users. */
@@ -123,9 +125,9 @@ export function noLabNetwork(spec: NetworkSpec, driver = rootNetworkDriver(spec)
     probe: onOperator(driver.read),
     // Without our record it belongs to another operator's lab of the same name and must stay.
     diff: current =>
-      current.is === 'absent' || current.state.subnet === ''
+      current.is === 'absent' || (current.state.subnet === '' && !current.state.isOwn)
         ? []
-        : [{ attribute: 'subnet', before: current.state.subnet, after: null }],
+        : [{ attribute: 'subnet', before: current.state.subnet || 'not recorded', after: null }],
     apply: () =>
       driver.lock(async () => {
         await driver.remove()

@@ -20,11 +20,13 @@ export function rootlessNetworkDriver(
   return {
     async read() {
       const record = readRecord(spec.record)
-      if (!record) return absent
       const namespace = await findNamespace(lab)
+      if (!record && !namespace) return absent
+      const parts = { namespace: !!namespace, firewall: true, forwarding: true, clients: [] }
+      if (!record) return present({ ...parts, subnet: '', addresses: {}, uplink: false, isOwn: true })
       // The uplink is started last, so if it runs, the other parts exist.
       const uplink = namespace !== undefined && (await hasUplink(lab, namespace, listTargets(record)))
-      return present({ ...record, namespace: !!namespace, uplink, firewall: true, forwarding: true, clients: [] })
+      return present({ ...parts, ...record, uplink })
     },
     async make(record) {
       const namespace = await openNamespace(lab)
