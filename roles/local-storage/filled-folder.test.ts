@@ -78,9 +78,12 @@ test("a database's volume gets no edits", async () => {
   expect([await up(), await list()]).toEqual([[], 'a:a1 b:b1 sub/c:c1'])
 })
 
-test('a volume of an earlier release keeps its files, and gets the edits from then on', async () => {
+test.each([
+  ['of an earlier release', 'rm ../.*.sent'],
+  ['with an empty record', 'truncate -s 0 ../.*.sent'],
+])('a volume %s keeps its files, and gets the edits from then on', async (_, script) => {
   const { up, here, inVolume, list } = await fill()
-  await inVolume('rm ../.*.sent; echo a3 >a')
+  await inVolume(`${script}; echo a3 >a`)
   await up()
   here('echo b2 >b')
   expect([await up(), await list()]).toEqual([[], 'a:a3 b:b2 sub/c:c1'])

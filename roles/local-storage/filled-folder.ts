@@ -50,7 +50,7 @@ export function filledFolder(folder: FilledFolder): Resource<true> {
       keys: [],
       script: () => sh`
 [ -e ${path} ] || [ -L ${path} ] || exit 0
-if [ ! -e ${record} ]; then echo unrecorded
+if [ ! -s ${record} ]; then echo unrecorded
 elif [ "$(head -n 1 ${record})" = ${isSynced ? versionOf(source()) : ''} ]; then echo current
 else tail -n 1 ${record}; fi`,
       parse(output) {
