@@ -6,7 +6,7 @@ import { claim, deployment, job, textOf, withMetadata } from '../../../kube/mani
 import type { SystemView } from '../../../kube/systems/system.ts'
 import { writeProject } from '../testing/project.ts'
 import { type App, readApps } from './app.ts'
-import { fillAnnotation } from './filled-claims.ts'
+import { fillAnnotation, unsavedAnnotation } from './filled-claims.ts'
 
 async function read(from: string, ...others: readonly AnyObject[]) {
   const annotated = withMetadata(claim('files'), { annotations: { [fillAnnotation]: from } })
@@ -66,4 +66,10 @@ test.each([
 ])("a database's claim at %s gets later edits: %s", async (path, isSynced) => {
   const { system } = await read('files', deployment('db', mounting('mysql', path)))
   expect(system.filledFolders).toMatchObject([{ isSynced }])
+})
+
+test('the plan names a mount of Compose that is in the image, until a volume takes its place', async () => {
+  const annotations = { [unsavedAnnotation]: '/app,/srv' }
+  const { notes } = await read('files', withMetadata(deployment('web', mounting('node', '/srv')), { annotations }))
+  expect(notes.filter(note => note.includes('is lost'))).toEqual([expect.stringContaining('web writes to /app is')])
 })

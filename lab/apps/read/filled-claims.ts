@@ -18,6 +18,9 @@ import { type Findings, isInside, listProjectFiles } from './project.ts'
 /** On a PersistentVolumeClaim: a folder or a file within the app's `folder`, and relative to it. */
 export const fillAnnotation = 'andamio.dev/fill-from'
 
+/** On a workload: the paths, separated by commas, that Compose keeps on this machine, and that are in the image here. */
+export const unsavedAnnotation = 'andamio.dev/unsaved'
+
 /** On a pod template: the versions of the files that its claims are filled from. */
 const versionsAnnotation = 'andamio.dev/file-versions'
 
@@ -38,6 +41,7 @@ export function planFilledClaims(
 ): { readonly documents: readonly ParsedObject[]; readonly filledFolders: readonly FilledFolder[] } {
   const filledFolders: FilledFolder[] = []
   const versions = new Map<string, string>()
+  findings.notes.push(...documents.flatMap(({ object }) => describeUnsaved(object)))
   const withVolumes = documents.flatMap(parsed => {
     const { object: claim } = parsed
     const written = claim.metadata.annotations?.[fillAnnotation]
@@ -70,6 +74,17 @@ export function planFilledClaims(
     documents: withVolumes.map(parsed => ({ ...parsed, object: withVersions(parsed.object, versions) })),
     filledFolders,
   }
+}
+
+function describeUnsaved(workload: AnyObject): readonly string[] {
+  const mounted = stringsAt(podSpecOf(workload), 'containers.volumeMounts.mountPath')
+  return `${workload.metadata.annotations?.[unsavedAnnotation] ?? ''}`
+    .split(',')
+    .filter(path => path !== '' && !mounted.includes(path))
+    .map(
+      path =>
+        `what ${workload.metadata.name} writes to ${path} is lost with its pod, unlike in Compose; mount a claim on each folder with data`,
+    )
 }
 
 export const listSyncedFiles = (folders: readonly FilledFolder[]): readonly string[] =>

@@ -4,12 +4,13 @@ import { isDeepStrictEqual } from 'node:util'
 import type { DataEntry, ImageEntry } from '../../../../engine/inventory/app-entry.ts'
 import type { AnyObject } from '../../../../kube/api/objects.ts'
 import type { Container, PodSpec } from '../../../../kube/api/schema.ts'
+import { withField } from '../../../../kube/manifest/normalize.ts'
 import { formatYaml } from '../../../../kube/manifest/read/format.ts'
 import { showPath, visitLeaves } from '../../../../kube/manifest/read/parsed.ts'
 import { containersIn, repositoryOf } from '../../../../kube/systems/images.ts'
 import { readOrEmpty } from '../../read/declared-builds.ts'
 import { isWellKnown } from '../../read/dockerfile-matching.ts'
-import { fillAnnotation } from '../../read/filled-claims.ts'
+import { fillAnnotation, unsavedAnnotation } from '../../read/filled-claims.ts'
 import { listProjectFiles } from '../../read/project.ts'
 import type { ComposeProject, Mount, Service } from './config.ts'
 import { compact, convertContainer, secondsOf } from './container.ts'
@@ -151,7 +152,7 @@ function convertService(scope: ServiceContext, result: Conversion): readonly Any
   const dropped = listDroppedFields(service)
   if (dropped.length > 0) warn(`not carried over: ${dropped.join(', ')}`, 'dropped')
   const replicas = service.deploy?.replicas ?? service.scale ?? 1
-  const { volumes, volumeMounts, copied } = convertMounts(scope)
+  const { volumes, volumeMounts, copied, unsaved } = convertMounts(scope)
   const image = convertImage(scope, copied, result)
   const container = convertContainer(scope, image)
   const pod = compact<PodSpec>({
@@ -182,13 +183,10 @@ function convertService(scope: ServiceContext, result: Conversion): readonly Any
     if (isTaken) warn(`the shared host name ${alias} resolves only to another service`)
     return !isTaken
   })
+  const spec = compact({ replicas, minReadySeconds, strategy, selector: { matchLabels: { app: name } }, template })
+  const annotation = ['metadata', 'annotations', unsavedAnnotation]
   return [
-    define(
-      'apps/v1',
-      'Deployment',
-      name,
-      compact({ replicas, minReadySeconds, strategy, selector: { matchLabels: { app: name } }, template }),
-    ),
+    withField(define('apps/v1', 'Deployment', name, spec), annotation, unsaved.join(',') || undefined),
     ...services.map(([alias, spec]) => define('v1', 'Service', alias, spec)),
   ]
 }

@@ -26,6 +26,8 @@ export function convertMounts(scope: ServiceContext): {
   volumes: Volume[]
   volumeMounts: VolumeMount[]
   copied: Mount[]
+  /** The targets of writable mounts that are in the image, and not on a volume. */
+  unsaved: string[]
 } {
   const { service, project } = scope
   const names = new NameAllocator()
@@ -40,10 +42,12 @@ export function convertMounts(scope: ServiceContext): {
     volumeMounts.push(compact<VolumeMount>({ name, mountPath: target, subPath, readOnly }))
   }
   const copied: Mount[] = []
+  const unsaved: string[] = []
   for (const mount of service.volumes ?? []) {
     const outcome = convertMount(mount, scope)
     if (outcome === intoImage) copied.push(mount)
     else add(mount.target, outcome, mount.read_only)
+    if (typeof outcome !== 'object' && mayLoseWrites(mount, scope)) unsaved.push(mount.target)
     for (const file of typeof outcome === 'object' ? [] : listSqliteFiles(mount, scope)) {
       const target = join(mount.target, relative(mount.source ?? '', file))
       add(target, { persistentVolumeClaim: { claimName: scope.addClaim(file) }, subPath: sqliteSubPath })
@@ -70,8 +74,15 @@ export function convertMounts(scope: ServiceContext): {
   const isMounted = volumeMounts.some(({ mountPath }) => data && [data, `${data}/data`].includes(resolve(mountPath)))
   if (data && !isMounted && !isJob(scope) && (service.deploy?.replicas ?? service.scale ?? 1) === 1)
     add(data, { persistentVolumeClaim: { claimName: scope.addClaim(`${scope.name} data`) } })
-  return { volumes: [...volumes.values()], volumeMounts, copied }
+  return { volumes: [...volumes.values()], volumeMounts, copied, unsaved }
 }
+
+/** A SQLite database gets a claim of its own. */
+const mayLoseWrites = (mount: Mount, { root }: ServiceContext): boolean =>
+  mount.type === 'bind' &&
+  !isOnlyRead(mount) &&
+  isInside(mount.source ?? '', root) &&
+  !sqliteFile.test(mount.source ?? '')
 
 /** The SQLite databases that a service can write through a mount of the project's files. */
 function listSqliteFiles({ type, source = '', read_only }: Mount, { root }: ServiceContext): readonly string[] {
