@@ -235,6 +235,7 @@ describe('with a roster', () => {
     [worksheet(''), 'Grade'],
     [worksheet('100'), 'A new column'],
     ['First name,Last name,Assignment: Lab 1 (Real)\nAna,Muñoz,-', 'Assignment: Lab 1 (Real)'],
+    ['Name,Max flow (Real),Lab 2 (Real)\nAna Muñoz,7.00,-', 'Lab 2 (Real)'],
   ])('requires --scale if %j has no maximum for %s', async (text, column) => {
     const roster = await rosterOf(text)
     const failure = { message: expect.stringContaining('no maximum'), next: expect.stringContaining('--scale 1.5') }

@@ -52,7 +52,8 @@ export function checkMaximum(roster: Roster, column: number, outOf: number, poss
   return outOf === possible ? [] : [`The rubric's ${possible} points are scaled to the gradebook's maximum, ${outOf}.`]
 }
 
-const maximumHeading = /\bm[aáà]x|massim|bestwertung/i
+/** Moodle's gradebook has the grades of an assignment under a heading such as `Max flow (Real)`. */
+const maximumHeading = /(\bm[aáà]x|massim|bestwertung)(?!.*\(Real\)$)/i
 
 /** Canvas has the maximum in a row above the students, and Moodle's worksheet in the column after the grade. */
 function listMaxima({ head, rows }: Roster, column: number): readonly string[] {
