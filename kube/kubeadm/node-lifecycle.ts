@@ -1,12 +1,24 @@
 import type { HostLoss } from '../../engine/report/events.ts'
 import { present, type Resource } from '../../engine/resource/resource.ts'
 import { cluster } from '../api/cluster.ts'
-import { type Node, type ObjectRef, type Pod, refOf } from '../api/objects.ts'
+import {
+  type AnyObject,
+  type KubeObject,
+  type Node,
+  type ObjectRef,
+  type Pod,
+  type PodDisruptionBudget,
+  refOf,
+} from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { nodeReadiness } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
+import { runsDatabase } from '../manifest/databases.ts'
 import { fileNodeOf } from '../manifest/file-nodes.ts'
 import { findEvictionLosses } from '../manifest/pod-data.ts'
+import { deletePod } from '../manifest/pods-deleted.ts'
+import { fieldAt } from '../manifest/read/parsed.ts'
+import { matches } from '../manifest/selectors.ts'
 import { showWorkload } from '../nodes/data.ts'
 import { labLabel } from './config.ts'
 
@@ -66,9 +78,27 @@ export async function drainNode(api: ClusterWriter, name: string, limitSeconds =
   for (const workload of new Set(pods.filter(pod => fileNodeOf(pod) === name).map(showWorkload)))
     api.notify('info', `The pods of ${workload} wait while ${name} is drained, because it has their files`)
   await api.patch(ref, { spec: { unschedulable: true } })
+  if (nodeReadiness(node).ready) await endDatabases(api, pods)
   await api.until(`pods to leave ${name}`, limitSeconds, async () => evictPods(api, (await api.get<Node>(ref)) ?? node))
   return node
 }
+
+/**
+ * After an eviction, another node would start a second server on the same NFS folder while the first is still ending.
+ * Only an eviction heeds a budget, so a pod that has one is left to that.
+ */
+async function endDatabases(api: ClusterWriter, pods: readonly Pod[]): Promise<void> {
+  const servers = pods.filter(pod => !pod.metadata.deletionTimestamp && runsDatabase(pod as KubeObject as AnyObject))
+  const budgets = servers.length > 0 ? await listBudgets(api) : []
+  for (const pod of servers) if (!budgets.some(budget => isInBudget(pod, budget))) await deletePod(api, pod)
+}
+
+export const listBudgets = (reader: ClusterReader): Promise<readonly PodDisruptionBudget[]> =>
+  reader.list<PodDisruptionBudget>({ apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' })
+
+export const isInBudget = ({ metadata }: Pod, budget: PodDisruptionBudget): boolean =>
+  metadata.namespace === budget.metadata.namespace &&
+  matches(fieldAt(budget, ['spec', 'selector']), metadata.labels ?? {})
 
 /** What draining or resetting these nodes loses. */
 export async function findDrainLosses(

@@ -71,7 +71,7 @@ const hasStoredFiles = (pod: KubeObject): boolean =>
  * A ReplicaSet replaces a pod that is still terminating, so two database servers would use one volume. With foreground
  * deletion, the ReplicaSet stays until its pods have ended, and only then does the Deployment recreate it.
  */
-async function deletePod(on: ClusterWriter, pod: Pod): Promise<void> {
+export async function deletePod(on: ClusterWriter, pod: Pod): Promise<void> {
   const owner = controllerOf(pod)
   const { namespace = 'default', uid } = pod.metadata
   if (owner?.kind === 'ReplicaSet' && hasStoredFiles(pod)) {

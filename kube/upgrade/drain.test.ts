@@ -1,6 +1,8 @@
 import { expect, test } from 'vitest'
 import type { Pod } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
+import { fileNodeAnnotation } from '../manifest/file-nodes.ts'
+import { withField } from '../manifest/normalize.ts'
 import { findDegradedWorkloads, findDrainObstacles } from './drain.ts'
 
 function pod(
@@ -56,6 +58,21 @@ test('names what blocks a drain, and what it deletes', async () => {
 
 test('a resumed upgrade is not blocked by a pod that waits for its cordoned node', async () => {
   expect((await findDrainObstacles(api, ['a'], true)).blocking.join()).not.toContain('waits')
+})
+
+test.each([
+  [['a', 'a'], ['PodDisruptionBudget n/web does not allow the eviction of all pods that stay on a with their files']],
+  [['a', 'b'], []],
+])('a budget of one eviction, for pods with files on %j', async (nodes, blocking) => {
+  const tied = nodes
+    .map(node => withField(pod('web', node), ['metadata', 'annotations', fileNodeAnnotation], node))
+    .map(one => withField(one, ['metadata', 'labels', 'app'], 'web'))
+  const budgets = ['web', 'other'].map(app => ({
+    ...budget(app, 1, 1, 2),
+    spec: { selector: { matchLabels: { app } } },
+  }))
+  const reader = { list: async ({ kind }: Pod) => (kind === 'Pod' ? tied : budgets) } as unknown as ClusterReader
+  expect((await findDrainObstacles(reader, ['a', 'b'], false)).blocking).toEqual(blocking)
 })
 
 test('the next node waits for the replacement of a pod that was ready', () => {

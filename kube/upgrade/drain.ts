@@ -1,17 +1,10 @@
 import type { HostLoss } from '../../engine/report/events.ts'
-import {
-  type KubeObject,
-  type Node,
-  type ObjectRef,
-  type Pod,
-  type PodDisruptionBudget,
-  refOf,
-  showRef,
-} from '../api/objects.ts'
+import { type KubeObject, type Node, type ObjectRef, type Pod, refOf, showRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { podState } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
-import { drainNode, isEvictable } from '../kubeadm/node-lifecycle.ts'
+import { drainNode, isEvictable, isInBudget, listBudgets } from '../kubeadm/node-lifecycle.ts'
+import { fileNodeOf } from '../manifest/file-nodes.ts'
 import { findEvictionLosses } from '../manifest/pod-data.ts'
 import { controllerOf } from '../nodes/data.ts'
 
@@ -33,18 +26,19 @@ export async function findDrainObstacles(
   isResumed: boolean,
 ): Promise<DrainObstacles> {
   if (nodes.length === 0) return { blocking: [], losses: [] }
-  const [all, budgets] = await Promise.all([
-    api.list<Pod>(pods),
-    api.list<PodDisruptionBudget>({ apiVersion: 'policy/v1', kind: 'PodDisruptionBudget' }),
-  ])
+  const [all, budgets] = await Promise.all([api.list<Pod>(pods), listBudgets(api)])
   const evicted = all.filter(pod => nodes.includes(pod.spec.nodeName ?? '') && isEvictable(pod))
   const show = (kind: string, { metadata }: KubeObject): string => showRef({ ...metadata, kind })
   const blockingBudgets = budgets.flatMap(budget => {
     const { disruptionsAllowed = 0, desiredHealthy = 0, expectedPods = 0 } = budget.status ?? {}
-    if (disruptionsAllowed > 0 || expectedPods === 0) return []
+    if (expectedPods === 0) return []
     const name = show('PodDisruptionBudget', budget)
-    if (desiredHealthy >= expectedPods) return [`${name} never allows an eviction`]
-    return isResumed ? [] : [`${name} allows no eviction until more of its pods are ready`]
+    if (disruptionsAllowed === 0 && desiredHealthy >= expectedPods) return [`${name} never allows an eviction`]
+    // No other node replaces these pods.
+    const tiedTo = (node: string) => evicted.filter(pod => fileNodeOf(pod) === node && isInBudget(pod, budget))
+    const node = nodes.find(node => tiedTo(node).length > expectedPods - desiredHealthy)
+    if (node) return [`${name} does not allow the eviction of all pods that stay on ${node} with their files`]
+    return disruptionsAllowed > 0 || isResumed ? [] : [`${name} allows no eviction until more of its pods are ready`]
   })
   const bare = evicted.filter(pod => !controllerOf(pod))
   return {
@@ -84,16 +78,22 @@ export async function whileDrained(api: ClusterWriter, host: string, work: () =>
   })
 }
 
+/** A drain has the ReplicaSet of a database created again, so only its name stays. */
+function ownerKeyOf(pod: Pod): string | undefined {
+  const owner = controllerOf(pod)
+  return owner && `${pod.metadata.namespace}/${owner.kind} ${owner.name}`
+}
+
 /** The controllers of pods on the host that have fewer ready pods than before, and at least one unready pod. */
 export function findDegradedWorkloads(host: string, before: readonly Pod[], now: readonly Pod[]): readonly string[] {
-  const owners = before.flatMap(pod => (pod.spec.nodeName === host && controllerOf(pod)) || [])
-  return [...new Map(owners.map(owner => [owner.uid, owner])).values()].flatMap(({ uid, kind, name }) => {
+  const owners = before.flatMap(pod => (pod.spec.nodeName === host && ownerKeyOf(pod)) || [])
+  return [...new Set(owners)].flatMap(owner => {
     const ownedPods = (list: readonly Pod[]) =>
-      list.filter(pod => controllerOf(pod)?.uid === uid && pod.status.phase !== 'Failed')
+      list.filter(pod => ownerKeyOf(pod) === owner && pod.status.phase !== 'Failed')
     const countReady = (list: readonly Pod[]) => ownedPods(list).filter(pod => podState(pod).ready).length
     const [readyBefore, readyNow] = [countReady(before), countReady(now)]
     return readyNow < readyBefore && readyNow < ownedPods(now).length
-      ? [`${kind} ${name}: ${readyNow} of ${readyBefore} pods are ready`]
+      ? [`${owner.split('/')[1]}: ${readyNow} of ${readyBefore} pods are ready`]
       : []
   })
 }

@@ -1,6 +1,7 @@
 /** Workloads with files on a node: their node selector, and the rollouts of a database. */
 import { expect } from 'vitest'
 import { type AnyObject, keyOf, type Pod, refOf } from '../../../kube/api/objects.ts'
+import { drainNode } from '../../../kube/kubeadm/node-lifecycle.ts'
 import { adoptedFact } from '../../../kube/manifest/adoption.ts'
 import { fileNodesFact } from '../../../kube/manifest/file-nodes.ts'
 import { hostnameLabel } from '../../../kube/manifest/selectors.ts'
@@ -76,6 +77,28 @@ export const storedFiles: Cases = {
     expect(predicted.join()).toContain('Deployment default/db')
     await cluster.up(shop(after))
     expect(await cluster.api.find(refOf(inDefault(before)))).toBeUndefined()
+  },
+
+  async 'a drain starts a database on another node only when its server has ended'(cluster) {
+    const { api } = cluster
+    const pod = { volumes: [{ name: 'v', nfs: { server: '192.0.2.1', path: '/db' } }] }
+    await cluster.up(shop(deployment('db', { ...writing('postgres:17'), pod })))
+    const list = (apiVersion: string, kind: string) => api.list<Pod>({ apiVersion, kind }, { namespace: 'default' })
+    const [old = expect.unreachable()] = await list('v1', 'Pod')
+    const node = { apiVersion: 'v1', kind: 'Node', name: old.spec.nodeName ?? '' }
+    await api.patch(refOf(old), { metadata: { finalizers: ['example.com/ending'] } })
+    const drained = drainNode(api, node.name)
+    await api.until('the old pod', 60, async () => !!(await api.get(refOf(old)))?.metadata.deletionTimestamp || 'runs')
+    const sets = await list('apps/v1', 'ReplicaSet')
+    await api.patch(refOf(old), { metadata: { finalizers: null } })
+    await drained
+    await api.until('the new pod', 60, async () => (await listNodesOfPods(cluster)).some(Boolean) || 'has no node')
+    await api.patch(node, { spec: { unschedulable: null } })
+    expect(
+      sets.filter(({ metadata }) => !metadata.deletionTimestamp),
+      'what could start a pod',
+    ).toEqual([])
+    expect(await listNodesOfPods(cluster)).not.toContain(node.name)
   },
 
   async 'a new claim beside one with files keeps the node that it was given'(cluster) {
