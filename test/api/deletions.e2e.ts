@@ -50,7 +50,7 @@ async function readStatus(lab: Lab) {
 
 /** Runs the kubectl commands of the advice as they are printed. */
 async function follow(next: string): Promise<void> {
-  for (const [, words] of next.matchAll(/kubectl\.mjs (.*)/g))
+  for (const [, words] of next.matchAll(/andamio kubectl (.*)/g))
     await runTool('sh', ['-c', `"$0" ${words}`, controlPlane.program('kubectl')], {
       env: { KUBECONFIG: controlPlane.kubeconfig },
       timeoutSeconds: 120,

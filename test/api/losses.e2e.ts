@@ -262,7 +262,7 @@ test('a StatefulSet that deletes its claims is advised to leave them behind', as
   await cluster.up(withVolumes)
   await cluster.up(database({ spec }))
   await expect(cluster.up(database({ spec, storage: '20Mi' }))).rejects.toMatchObject({
-    failure: { next: expect.stringMatching(/kubectl\.mjs delete --cascade=orphan StatefulSet db -n default/) },
+    failure: { next: expect.stringMatching(/andamio kubectl delete --cascade=orphan StatefulSet db -n default/) },
   })
 })
 

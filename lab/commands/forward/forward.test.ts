@@ -91,7 +91,7 @@ test('a local port in use gets its cause and a command with another one', async 
       code: 'local-port-unavailable',
       message: `Cannot forward the local port ${port} to cp:${port} (shop/web)`,
       cause: expect.stringContaining('in use'),
-      next: expect.stringMatching(`forward.mjs \\d+:${port}$`),
+      next: expect.stringMatching(`andamio forward \\d+:${port}$`),
     },
   })
 })

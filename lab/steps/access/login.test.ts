@@ -43,7 +43,7 @@ const ports = () => hosts.map(({ port }) => port)
 
 const env = { HOME: home, XDG_STATE_HOME: join(home, 'state') }
 
-/** Returns arguments of ssh.mjs for a host on this machine. */
+/** Returns arguments of `andamio ssh` for a host on this machine. */
 function argumentsFor(host: string, command: readonly string[] = []): readonly string[] {
   const inventory = join(home, 'lab.yaml')
   const settings = `{ user: root, key: "./user key", agent: false }`
@@ -60,14 +60,14 @@ function writeKnownHosts(ports: readonly number[]): void {
   writeFileSync(join(home, '.ssh', 'known_hosts'), lines.join(''))
 }
 
-/** Returns arguments of ssh.mjs for a host behindTwo two jump hosts. */
+/** Returns arguments of `andamio ssh` for a host behind two jump hosts. */
 function behindTwo(command?: readonly string[], known = ports()): readonly string[] {
   const [outer, inner, port] = ports()
   writeKnownHosts(known)
   return argumentsFor(`port: ${port}, jump: ["127.0.0.1:${outer}", "127.0.0.1:${inner}"]`, command)
 }
 
-/** Runs ssh.mjs in this process. `typed` replaces the terminal's input; `ssh` is what ssh has printed. */
+/** Runs `andamio ssh` in this process. `typed` replaces the terminal's input; `ssh` is what ssh has printed. */
 async function within(args: readonly string[], { typed = '', more = {} } = {}) {
   const [input, output] = [join(plain, 'typed'), join(plain, 'output')]
   writeFileSync(input, typed)
@@ -168,7 +168,7 @@ it('reports the kubeconfig and how to use it, as text and as an event', async ()
   const path = join(stateFolder, 'kubeconfig')
   expect(await readFile(path, 'utf8')).toContain('198.51.100.7')
   const text = expect.stringMatching(
-    `Use it: KUBECONFIG=${path} kubectl get nodes\nWithout kubectl here: .*kubectl.mjs get nodes`,
+    `Use it: KUBECONFIG=${path} kubectl get nodes\nWithout kubectl here: .*andamio kubectl get nodes`,
   )
   expect(events).toEqual([{ type: 'notice', level: 'info', text, path }])
 })
