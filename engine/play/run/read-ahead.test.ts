@@ -40,6 +40,11 @@ it.each([true, false])('reads all plays in one round trip after the login (check
   expect(await run(steps, { check })).toEqual({ outcomes: ['ok', 'ok'], roundTrips: 2 })
 })
 
+it('gives each of two plays with one title its own resources', async () => {
+  await run(readingAhead(writes('same', '/srv/a', 'new'), writes('same', '/srv/b', 'old')))
+  expect(await root().sh('cat /srv/a /srv/b')).toBe('newold')
+})
+
 it.each([
   ['old', 'new'],
   ['new', 'old'],

@@ -17,8 +17,10 @@ export class ReadAhead {
   /** Ignores a failure: the play reads again and reports it. */
   start(play: string, target: string, read: () => Promise<PrefetchedState>): void {
     if (this.#isStopped) return
-    const reading = read().catch(() => undefined)
-    this.#readings.set(`${play}\0${target}`, reading)
+    const key = `${play}\0${target}`
+    // Of two plays with one title, either might take the resources of the other.
+    const reading = this.#readings.has(key) ? Promise.resolve(undefined) : read().catch(() => undefined)
+    this.#readings.set(key, reading)
     this.settled = this.settled.then(async () => void (await reading))
   }
 
