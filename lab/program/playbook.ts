@@ -44,7 +44,8 @@ export function createCall(name: string, about: OptionsFor, read: Read, io: Prog
   function onLab(mode: Mode, steps: StepsOfRun, overrides: Partial<Pick<Call, 'options' | 'io'>> = {}) {
     async function run(): Promise<ExitCode> {
       const changesLab = mode.passesChange || (!mode.readOnly && !given.check)
-      const options = overrides.options ?? (await selectLab({ ...mode, changesLab }))
+      const options =
+        overrides.options ?? (await selectLab({ ...mode, checksAll: mode.report === 'findings', changesLab }))
       const { runPlaybook } = await import('./run-playbook.ts')
       return runPlaybook({ name, about, mode, options, io: overrides.io ?? io }, steps)
     }

@@ -10,7 +10,8 @@ export default {
   async run({ onLab }) {
     const { doctor } = await import('./doctor.ts')
     return onLab({ readOnly: true, report: 'findings', patienceSeconds: 3 }, async ({ deployment, stepsFor }) => [
-      deployment.applying(doctor(await stepsFor('survey'))),
+      deployment.prepare(),
+      doctor(await stepsFor('survey')),
     ])
   },
 }
