@@ -117,7 +117,11 @@ export function createStages({ job, ownRoles, deployment, mayOverlap }: StageCon
     /** Puts a backup's data on the hosts. That needs prepared nodes, and the survey must see the data. */
     restoreData: (prepareNodes: Step) =>
       restore
-        ? [...earlyRoles(), parallel(prepareNodes, prepareEtcdHosts({ isRestore: true })), restore.beforeControlPlane]
+        ? [
+            ...earlyRoles(),
+            parallel(prepareNodes, prepareEtcdHosts(prepareNodes, { isRestore: true })),
+            restore.beforeControlPlane,
+          ]
         : [],
 
     /** Reads whether a cluster exists and its data is intact, and decides which hosts run kubeadm init, join or upgrade. */
@@ -135,7 +139,7 @@ export function createStages({ job, ownRoles, deployment, mayOverlap }: StageCon
     startControlPlane({ prepare, init }: { readonly prepare: Step; readonly init: Step }) {
       const start = [removeControlPlanes(), startExternalEtcd(), init]
       if (restore) return [...start, restore.afterControlPlane]
-      return forLab(overlap(parallel(prepare, prepareEtcdHosts()), ...start))
+      return forLab(overlap(parallel(prepare, prepareEtcdHosts(prepare)), ...start))
     },
 
     /** Plays `network`, upgrades and joins further control planes, and then plays `join`. */

@@ -94,11 +94,19 @@ const onEtcdHosts = (title: string, roles: PlayOptions['roles']): Step => ({
   groups: [],
 })
 
-/** Before a restore there is no survey, and the inventory alone says where etcd runs. */
-export const prepareEtcdHosts = ({ isRestore = false } = {}): Step =>
+/**
+ * Takes the roles from the play for the nodes, where a playbook may have replaced them. Before a restore there is no
+ * survey, and the inventory alone says where etcd runs.
+ */
+export const prepareEtcdHosts = (prepareNodes: Step, { isRestore = false } = {}): Step =>
   ifSurveyFindsWork(
     (survey, { lab }) => (isRestore ? hasExternalEtcd(lab) : survey.etcd !== undefined),
-    onEtcdHosts('Prepare the hosts of etcd', [containerd, kubernetes, nfsClient, etcdSnapshots]),
+    onEtcdHosts(
+      'Prepare the hosts of etcd',
+      [containerd, kubernetes, nfsClient, etcdSnapshots].map(
+        role => prepareNodes.roles.find(({ name }) => name === role.name) ?? role,
+      ),
+    ),
   )
 
 export const startExternalEtcd = (): Step =>
