@@ -21,6 +21,8 @@ export interface VarsOptions {
   readonly entryRoles?: readonly string[] | undefined
   /** Roles whose variables may reference a secret. Built-in roles would treat the secret as text. */
   readonly secretRoles?: readonly string[]
+  /** Set if the lab's playbook is not loaded. It may have any other role, and give these ones further variables. */
+  readonly replaceableRoles?: readonly string[]
   readonly warn?: (text: string) => void
 }
 export type InventoryVars = Readonly<Record<string, Readonly<Record<string, Json>>>>
@@ -42,6 +44,7 @@ export function checkVars(
       checkRoleVars(role, vars, options, sourceAt(document, [...path, role]))
       continue
     }
+    if (options.replaceableRoles) continue
     const intended =
       findMisspelledRole(role, vars, declared) ??
       options.entryRoles?.[entries.findIndex(entry => isNamedIn(entry, role))] ??
@@ -67,12 +70,13 @@ export const sourceAt = (document: InventoryDocument, path: Path): VarsSource =>
 export function checkRoleVars(
   role: string,
   vars: InventoryVars[string],
-  { roleVars, setElsewhere = {}, secretRoles = [], warn }: VarsOptions,
+  { roleVars, setElsewhere = {}, secretRoles = [], replaceableRoles = [], warn }: VarsOptions,
   { problem, placeOf, isUnquoted }: VarsSource,
 ): void {
   const known = roleVars[role] ?? {}
   for (const [name, value] of Object.entries(vars)) {
     if (!Object.hasOwn(known, name)) {
+      if (replaceableRoles.includes(role)) continue
       const names = Object.keys(known)
       const hint = names.length === 0 ? `${role} has no variables` : didYouMean(name, names, `${role} has`)
       problem([name], `${role} has no variable ${name}`, setElsewhere[role]?.[name] ?? hint, 'key')

@@ -33,9 +33,12 @@ export const builtInNames: readonly string[] = [
 /** The default, for an inventory without the key `roles`. */
 export const ownRoles: OwnRoles = { hasCluster: true, roles: [], plays: () => [] }
 
-/** False for an inventory that has `roles:`, no control plane, and nothing that would need one. */
+/** False for an inventory that has `roles:` or `playbook`, no control plane, and nothing that would need one. */
 export const hasCluster = (lab: LabHosts): boolean =>
-  lab.roles === undefined || 'systems' in lab || 'apps' in lab || (lab.groups.get(controlPlaneGroup) ?? []).length > 0
+  (lab.roles ?? lab.playbook) === undefined ||
+  'systems' in lab ||
+  'apps' in lab ||
+  (lab.groups.get(controlPlaneGroup) ?? []).length > 0
 
 /** A role that cannot be loaded stops only the playbooks that play it: `down` and `ssh` still work. */
 export async function loadOwnRoles(

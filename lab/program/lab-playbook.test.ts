@@ -1,13 +1,21 @@
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { cliFile } from '../../engine/inventory/called-as.mjs'
+import type { Options } from '../../engine/play/arguments/options.ts'
+import type { Run } from '../../engine/play/run/run.ts'
 import { runForText } from '../../engine/process/testing/children.ts'
 import type { RunStart } from '../../engine/report/events.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
+import { Deployment } from '../apps/deploy/deployment.ts'
+import { ownRoles } from '../inventory/own-roles.ts'
+import { containerd } from '../inventory/roles.ts'
 import { eventsOf } from '../testing/events-of.ts'
 import { runInProcess } from '../testing/in-process.ts'
+import { selectSteps } from './lab-playbook.ts'
+import { shippedPlaybook } from './lab-plays.ts'
 import { labPlays } from './library.ts'
+import { flatten } from './stages.ts'
 import type { Steps } from './steps.ts'
 
 const inventory = `lab: own-playbook
@@ -29,14 +37,17 @@ await playbook('site', { summary: '' }, (words, options) => {
   ]
 })`
 
-  function writeProject(playbook: string | undefined) {
+  const copyOfUp = readFileSync(shippedPlaybook, 'utf8').replace('./lib/', new URL('lib/', shippedPlaybook).href)
+
+  function writeProject(playbook: string | undefined, files: Readonly<Record<string, string>> = {}) {
     const folder = writeFolder({
       'andamio.yaml': `${inventory}playbook: site.mjs\nvars: { mark: { text: hello } }`,
       ...(playbook && { 'site.mjs': playbook }),
+      ...files,
     })
     const env = { ...process.env, XDG_STATE_HOME: join(folder, 'state') }
     const run = (...args: string[]) => runForText(process.execPath, [cliFile, ...args], { cwd: folder, env })
-    return { run, hasRunGuard: () => existsSync(join(folder, 'guard-ran')) }
+    return { folder, env, run, hasRunGuard: () => existsSync(join(folder, 'guard-ran')) }
   }
 
   test('is played by drift without its local steps, and by up with them', async () => {
@@ -52,6 +63,12 @@ await playbook('site', { summary: '' }, (words, options) => {
   test.each([
     ['is missing', undefined, /andamio\.yaml: playbook\n.*no such file/],
     ['throws', 'const a = 1\nthrow new Error("oops")', /site\.mjs:2:7\n.*oops/],
+    ['is a copy of up.mjs', copyOfUp, /does not call playbook\(\)/],
+    [
+      'forgets to return labPlays',
+      site.replace(/labPlays\(words.*/, 'void labPlays(words),'),
+      /does not return labPlays/,
+    ],
     ['is no playbook', 'export default []', /does not call playbook\(\)/],
     [
       'misspells a play',
@@ -64,12 +81,68 @@ await playbook('site', { summary: '' }, (words, options) => {
     expect([up.exit, up.stderr, down.exit]).toEqual([64, expect.stringMatching(message), 0])
   })
 
+  test('may have groups, roles and variables that other commands do not know', async () => {
+    const playbook = `import { labPlays, playbook } from 'andamio'
+import docker from './docker.ts'
+await playbook('site', {}, (words, options) => [
+  labPlays(words, options, { roles: { nfsClient: words.defineRole({ ...words.roles.nfsClient, vars: { ...words.roles.nfsClient.vars, tools: false } }) } }),
+  words.play('Docker', { on: 'builders', roles: [docker] }),
+])`
+    const { run } = writeProject(playbook, {
+      'andamio.yaml': `${inventory.replace('[workers,', '[builders, workers,')}playbook: site.mjs
+vars: { docker: { edition: ce }, nfs-client: { tools: true } }`,
+      'docker.ts': `import { defineRole } from 'andamio'
+enum Edition { Ce = 'ce' }
+export default defineRole({ name: 'docker', vars: { edition: Edition.Ce }, resources: () => [] })`,
+    })
+    const [up, down] = await Promise.all([run('up', '--check'), run('down', '--yes')])
+    expect([up.stderr, down.exit, down.stderr]).toEqual(['', 0, ''])
+  })
+
+  test('runs its local steps in its own folder', async () => {
+    const { folder, env, hasRunGuard } = writeProject(site)
+    const args = [cliFile, 'up', '--check', '--inventory', join(folder, 'andamio.yaml')]
+    await runForText(process.execPath, args, { cwd: writeFolder({}), env })
+    expect(hasRunGuard()).toBe(true)
+  })
+
+  test('needs no labPlays for hosts without a cluster', async () => {
+    const { run } = writeProject(
+      site.replace(/labPlays\(words.*/, "words.hosts(), play('Mark', { on: 'all', roles: [mark] }),"),
+      {
+        'andamio.yaml': 'lab: plain\nprovider: local\nhosts: { web: { memory: 1G, cpus: 1 } }\nplaybook: site.mjs',
+      },
+    )
+    const [up, status] = await Promise.all([run('up', '--check'), run('status')])
+    expect([up.exit, status.exit, status.stdout]).toEqual([3, 69, expect.not.stringContaining('CLUSTER')])
+  })
+
+  test('gives status the variables of its roles', async () => {
+    const { run } = writeProject(site, {
+      'andamio.yaml': `${inventory}playbook: site.mjs\nvars: { mark: { text: [] } }`,
+    })
+    expect(await run('status')).toMatchObject({ exit: 64, stderr: expect.stringContaining('expected text') })
+  })
+
   test('without labPlays is refused by a restore, which it would leave out', async () => {
     const { run } = writeProject(
       "import { playbook } from 'andamio'\nawait playbook('site', {}, ({ hosts }) => [hosts()])",
     )
     expect(await run('restore', 'lab.tar.age')).toMatchObject({ exit: 64, stderr: expect.stringContaining('labPlays') })
   })
+})
+
+test('status probes the shipped roles although the playbook is broken', async () => {
+  const playbook = { file: join(writeFolder({}), 'missing.mjs'), place: 'andamio.yaml: playbook' }
+  const context = {
+    name: 'status',
+    options: {} as Options,
+    ownRoles: { ...ownRoles, playbook },
+    deployment: new Deployment(),
+  }
+  const steps = flatten(await selectSteps(context, 'health'))
+  expect(steps.flatMap(step => step.roles)).toContain(containerd)
+  expect(() => steps.at(-1)?.perform({} as Run)).toThrow('cannot be loaded')
 })
 
 describe('a playbook of its own', () => {

@@ -45,9 +45,10 @@ export interface Changes {
 
 export type LabPlaysContext = Omit<StageContext, 'mayOverlap'>
 
+export const shippedPlaybook = new URL('../../playbooks/up.mjs', import.meta.url)
+
 /** With this query, up.mjs does not run as a program. A user may edit it, so it is no part of the bundle. */
-export const importShippedPlays = async (): Promise<Plays> =>
-  (await import(new URL('../../playbooks/up.mjs?plays', import.meta.url).href)).default
+export const importShippedPlays = async (): Promise<Plays> => (await import(`${shippedPlaybook}?plays`)).default
 
 /** The word `play` for a job. `up --app` plays only the roles that build and apply the app. */
 export const playFor =

@@ -28,9 +28,10 @@ import { loadSystems, systems } from '../inventory/lab-systems.ts'
 import { inventoryValidator, supportWarnings } from '../inventory/lab-validation.ts'
 import { builtInNames, loadOwnRoles } from '../inventory/own-roles.ts'
 import { providers } from '../inventory/providers.ts'
+import * as shippedRoles from '../inventory/roles.ts'
 import { decryptVars } from '../inventory/secret-vars.ts'
 import { listSteps, selectSteps } from './lab-playbook.ts'
-import { flatten, type StepList } from './stages.ts'
+import { flatten, isForApp, type StepList } from './stages.ts'
 import type { Steps } from './steps.ts'
 import { refuseUnknownGroups, refuseUnknownTakeOver, selectRoles, splitNames } from './validation.ts'
 import * as vocabulary from './vocabulary.ts'
@@ -86,12 +87,21 @@ export async function loadLab(
   const deployment = new Deployment()
   const context = { name, options, ownRoles, deployment }
   let hasOwnSteps = ownRoles.playbook !== undefined || ownRoles.roles.length > 0
+  /** Whether the inventory may be written for plays that this run does not see. */
+  let hasUnseenPlays = ownRoles.playbook !== undefined
+  /** `status` probes these without performing them. */
+  let listed: readonly Step[] = []
   const list = await steps({
     options,
     deployment,
-    stepsFor: job => stepsOf(name, () => selectSteps(context, job)),
+    async stepsFor(job) {
+      hasUnseenPlays &&= isForApp(job) || job === 'health'
+      listed = await stepsOf(name, () => selectSteps(context, job))
+      return listed
+    },
     stepsOfPlaybook(own) {
       hasOwnSteps = true
+      hasUnseenPlays = false
       return stepsOf(name, () => listSteps(context, own))
     },
   })
@@ -101,7 +111,13 @@ export async function loadLab(
   }
   const roles = list.flatMap(step => step.roles)
   const overrides = options.var?.map(parseOverride) ?? []
-  const varsOptions = (known: readonly AnySystem[]) => varsOptionsOf(known, ownRoles.roles, roles)
+  const unplayed = Object.values(shippedRoles)
+    .map(({ name }) => name)
+    .filter(name => !roles.some(role => role.name === name))
+  const varsOptions = (known: readonly AnySystem[]) => ({
+    ...varsOptionsOf(known, ownRoles.roles, [...listed.flatMap(step => step.roles), ...roles]),
+    ...(hasUnseenPlays && { replaceableRoles: unplayed }),
+  })
   const inventoryWarnings: string[] = []
   const load = (known: readonly AnySystem[]) => {
     inventoryWarnings.length = 0
@@ -116,7 +132,7 @@ export async function loadLab(
       knownGroups: labGroups,
       // Not among the known groups, which would hide a host named etcd.
       playTargets: [...list.flatMap(step => step.groups), etcdGroup],
-      anyGroup: list.every(step => step.groups.length === 0),
+      anyGroup: hasUnseenPlays || list.every(step => step.groups.length === 0),
       providers,
       needs: inventoryValidator(list, known),
       ...(options.limit === undefined ? {} : { limit: options.limit }),

@@ -11,6 +11,9 @@ import { loadCommand } from '../../lab/program/commands.mjs'
 /** @import { OptionsFor } from '../../engine/play/arguments/options.ts' */
 /** @import { Read } from '../../engine/play/arguments/read-arguments.mjs' */
 
+/** Set while a command imports the lab's playbook: see lab/program/lab-playbook.ts. */
+const collector = Symbol.for('andamio.collector')
+
 /**
  * Runs a playbook as a program. If a command has imported it as the lab's playbook, it only hands over its steps.
  * @param {string} name
@@ -19,7 +22,7 @@ import { loadCommand } from '../../lab/program/commands.mjs'
  * @returns {Promise<void>}
  */
 export async function playbook(name, about, steps) {
-  const collect = Reflect.get(globalThis, Symbol.for('andamio.collector'))
+  const collect = Reflect.get(globalThis, collector)
   if (collect) return void collect(steps)
   Reflect.set(globalThis, ownPlaybook, name)
   await start(name, about, ({ runOwnPlaybook }, read) => runOwnPlaybook(name, about, read, steps, process))
@@ -30,6 +33,8 @@ export async function playbook(name, about, steps) {
  * @param {string} name
  */
 export async function command(name) {
+  // A copy of up.mjs as the lab's playbook would run `up` with the arguments of any command.
+  if (collector in globalThis) return
   const about = await loadCommand(name)
   if (about.onExit) process.once('exit', about.onExit)
   await start(name, about, ({ runCommand }, read) => runCommand(name, read, process))

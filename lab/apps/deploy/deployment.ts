@@ -4,6 +4,9 @@ import { exitCode } from '../../../engine/errors.ts'
 import { RunStopped } from '../../../engine/play/ending/stop.ts'
 import type { Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
+import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
+import { forgetImages } from '../../../kube/systems/images.ts'
+import { systemsOf } from '../../../kube/systems/system.ts'
 
 export interface AppSteps {
   /** Reports the plan's findings, and runs the apps' `prebuild`. */
@@ -15,6 +18,7 @@ export interface AppSteps {
 export class Deployment {
   steps: AppSteps = { prepare: [], surround: apply => [apply] }
   readonly #prepared = new WeakMap<Run, Promise<void>>()
+  readonly #building = new WeakSet<Run>()
 
   /** Best listed first: a failure then leaves the lab as it is. */
   prepare(): Step {
@@ -32,7 +36,22 @@ export class Deployment {
 
   /** For a step that builds the apps' images. It prepares them, if no earlier step has. */
   building(step: Step): Step {
-    return { ...step, perform: run => this.#prepareOnce(run).then(() => step.perform(run)) }
+    const perform = async (run: Run): Promise<void> => {
+      await this.#prepareOnce(run)
+      this.#building.add(run)
+      await step.perform(run)
+    }
+    return { ...step, perform }
+  }
+
+  /** For a step that may write the apps' files, which were hashed before it. Once the build has begun, its tags stay. */
+  changingSources(step: Step): Step {
+    const perform = async (run: Run): Promise<void> => {
+      await step.perform(run)
+      if (run.options.check || this.#building.has(run)) return
+      for (const { system } of systemsOf(run.view(sharedTarget))) forgetImages(system, { isPending: false })
+    }
+    return { ...step, perform }
   }
 
   /** For a step that applies the apps' manifests. */

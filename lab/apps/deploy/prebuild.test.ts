@@ -13,6 +13,7 @@ import { systemImages } from '../../../kube/systems/images.ts'
 import { systemsOf } from '../../../kube/systems/system.ts'
 import { images } from '../../../roles/images/role.ts'
 import { manifests } from '../../../roles/manifests/role.ts'
+import type { Steps } from '../../program/steps.ts'
 import { writeLabProject } from '../../testing/plan-project.ts'
 import { readApps } from '../read/app.ts'
 import { prebuildSteps } from './prebuild.ts'
@@ -61,6 +62,24 @@ test('a plan runs nothing, misses no output, and does not know the tag', async (
       changes: [expect.objectContaining({ after: 'unknown' })],
     }),
   )
+})
+
+test("the files that a playbook's local step writes before the build are in the image's tag", async () => {
+  const { folder, up } = writeLabProject({ ...files, 'image/tally': 'old' })
+  const tags: unknown[] = []
+  const note = defineStep({
+    title: 'Note the tag',
+    roles: [images, manifests],
+    perform: async run =>
+      void tags.push(systemImages(systemsOf(run.view(sharedTarget)), 'linux/amd64', 'shop')[0]?.context.tag),
+  })
+  const steps: Steps = ({ local }) => [
+    note,
+    local('Compile', { always: true, cwd: folder }, $ => $`echo new >image/tally`),
+    note,
+  ]
+  const { exit } = await up({ entry: { manifests: 'k8s', images: { tally: 'image' } }, args: [], steps })
+  expect([exit, new Set(tags).size]).toEqual([0, 2])
 })
 
 test('runs when its sources, its text or its output have changed, and that run deploys the new program', async () => {

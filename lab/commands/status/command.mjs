@@ -7,9 +7,10 @@ export default {
   async run({ onLab }) {
     const { remindOfDefects } = await import('../../migrations/06-known-defects.ts')
     const { status } = await import('./status.ts')
-    return onLab({ readOnly: true, patienceSeconds: 3 }, lab => [
-      remindOfDefects(),
-      status(() => lab.stepsFor('health')),
-    ])
+    return onLab({ readOnly: true, patienceSeconds: 3 }, async lab => {
+      // Listed now, so that the secrets of the playbook's roles are decrypted.
+      const plays = await lab.stepsFor('health')
+      return [remindOfDefects(), status(() => plays)]
+    })
   },
 }
