@@ -35,8 +35,10 @@ export function selectServing(
     services.filter(service => fields.some(field => valuesAt(service, `spec.ports.${field}`).includes(port)))
   const entries = firstOf(withPort('nodePort'), withPort('port', 'targetPort'))
   const chosen = choose()
-  const names = (kind === 'EndpointSlice' ? entries : chosen).map(nameOf)
-  if (chosen.length > 0) return { objects: chosen, asked: `${kind}s for port ${port} (${listNames(names)})` }
+  // The names of these are generated, and tell the reader nothing.
+  const named = /^(EndpointSlice|Pod)$/.test(kind) && entries.length > 0 ? entries : chosen
+  if (chosen.length > 0)
+    return { objects: chosen, asked: `${kind}s for port ${port} (${listNames(named.map(nameOf))})` }
   throw explainAbsence(port, kind, entries, objects, { services, pods })
 
   function choose(): readonly AnyObject[] {

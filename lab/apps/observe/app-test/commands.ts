@@ -26,9 +26,20 @@ import { connectToService } from './requests.ts'
 /** The tests of two apps may need the same local port. */
 const oneAtATime = pLimit(1)
 
+/** The shell's statuses for a program that is not executable, or not found. */
+const notExecuted: readonly unknown[] = [126, 127]
+
 /** Throws `NotTried`, and `CheckFailed` if there is no pod to run it in. */
-export const runCommand = (run: Run, check: TestCommand, observation: Observation): Promise<Answer> =>
-  check.in ? runInPod(run, check, observation) : oneAtATime(() => runHere(run, check, observation))
+export async function runCommand(run: Run, check: TestCommand, observation: Observation): Promise<Answer> {
+  const answer = await (check.in
+    ? runInPod(run, check, observation)
+    : oneAtATime(() => runHere(run, check, observation)))
+  if (check.expect.status !== 0 || !notExecuted.includes(answer.status)) return answer
+  throw new NotTried(
+    lastLines(answer.text, 1).join() || `it ended with status ${answer.status}`,
+    `Correct the command, or ${check.in ? 'add the program to the image' : "install the program. It runs in the app's `folder`"}.`,
+  )
+}
 
 async function runHere(run: Run, check: TestCommand, observation: Observation): Promise<Answer> {
   const { folder = '.' } = run.lab.apps?.[observation.app] ?? {}

@@ -225,6 +225,11 @@ describe.each([{}, { in: 'deployment/web' }])('a command with %j', place => {
     ])
   })
 
+  test('says nothing about the app if its program is missing', async () => {
+    const { failure } = await up([{ run: './client', ...place }])
+    expect(failure).toMatchObject({ code: 'state-unknown', cause: expect.stringContaining('./client') })
+  })
+
   test('is ended at its limit, with a child that ignores TERM', async () => {
     const { failure, folder } = await up([
       { run: "(trap '' TERM; sleep 600) & echo $! >pid; wait", timeout: 1, ...place },
