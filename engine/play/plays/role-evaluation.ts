@@ -60,13 +60,25 @@ export const listDeclared = (run: Run, target: string, roles: readonly AnyRole[]
 export const listCertain = (run: Run, target: string, roles: readonly AnyRole[]): readonly RoleResource[] =>
   roles.flatMap(role => {
     try {
-      const { wanted, missed } = evaluateOnce(run, target, [role])
+      const { wanted, missed } = evaluateOnce(run, target, [role], withLaterFacts)
       // Shipped roles pass a missing fact on as a late value.
       return mergeDuplicates(wanted.filter(({ resource }) => missed.length === 0 || !resource.site))
     } catch {
       return []
     }
   })
+
+/** A step that has not run yet may provide a fact without announcing it, such as `packages of HOST`. */
+function withLaterFacts(view: RoleView): RoleView {
+  const fact: RoleView['lab']['fact'] = name => {
+    try {
+      return view.lab.fact(name)
+    } catch {
+      return new Late<never>(name, () => undefined)
+    }
+  }
+  return { ...view, lab: { ...view.lab, fact } }
+}
 
 /** Merges a list, and adapts its resources to their roles and to the kind of run. */
 export function prepareList(run: Run, target: string, wanted: readonly RoleResource[]): readonly RoleResource[] {
@@ -91,14 +103,16 @@ export function prepareList(run: Run, target: string, wanted: readonly RoleResou
 export const isMissingFile = (error: unknown): boolean =>
   (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT'
 
-function evaluateOnce(run: Run, target: string, roles: readonly AnyRole[]) {
+function evaluateOnce(run: Run, target: string, roles: readonly AnyRole[], adapt = (view: RoleView) => view) {
   /** Hosts whose facts a role read before they were known. */
   const missed: { readonly host: string; readonly role: string }[] = []
   const skipped = run.localFiles.skippedWriter
   let currentRole: string | undefined
-  const view = run.view(target, host => {
-    if (currentRole !== undefined) missed.push({ host, role: currentRole })
-  })
+  const view = adapt(
+    run.view(target, host => {
+      if (currentRole !== undefined) missed.push({ host, role: currentRole })
+    }),
+  )
   const declaredBy = (role: AnyRole, part: 'sources' | 'resources'): readonly AnyResource[] => {
     if (part === 'sources' && role.sources === undefined) return []
     const before = missed.length
