@@ -16,10 +16,10 @@ import {
   withMetadata,
 } from '../../kube/manifest/testing/objects.ts'
 import { versions } from '../../kube/versions.ts'
+import { wordFinding } from '../../lab/apps/check/finding.ts'
 import { lint } from '../../lab/apps/check/object-checks.ts'
 import { reportFindings } from '../../lab/apps/check/reporter.ts'
 import { findResourceShortage, planNodes } from '../../lab/apps/check/resource-requests.ts'
-import { wordFinding } from '../../lab/apps/check/wording/findings.ts'
 import {
   invalidObjects,
   lintApp,

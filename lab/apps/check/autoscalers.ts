@@ -32,7 +32,8 @@ function check(declared: Declared, catalog: Catalog): readonly Finding[] {
     return {
       declared,
       path: ['spec', 'scaleTargetRef'],
-      cause: { kind: 'autoscaler-without-requests', resource, target: String(kind), containers: lacking },
+      message: `${declared.id} cannot scale on ${resource} utilization: the container ${lacking.join(', ')} of its ${kind} requests no ${resource}`,
+      next: `Add \`resources: { requests: { ${resource}: ${resource === 'cpu' ? '100m' : '128Mi'} } }\` to the container.`,
       severity: 'warning',
     }
   })

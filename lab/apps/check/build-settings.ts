@@ -8,32 +8,32 @@ import { showPath } from '../../../kube/manifest/read/parsed.ts'
 import { keyFor } from '../../../kube/systems/images.ts'
 import type { App } from '../read/app.ts'
 import { copyMark, type Dockerfile, readDockerfileOf } from '../read/dockerfile.ts'
-import type { Warning } from '../warnings.ts'
 import { findUnexposedPorts } from './listening-ports.ts'
 
-export function checkBuildSettings({ builds, documents }: App): readonly Warning[] {
+export function checkBuildSettings({ builds, documents }: App): readonly string[] {
   const keys = Object.keys(builds)
   const dockerfiles = keys.flatMap(key => {
     const dockerfile = readDockerfileOf(builds[key])
     return dockerfile ? { key, dockerfile } : []
   })
-  const [first, ...others] = dockerfiles.flatMap(({ key, dockerfile }) => findUnsetArgs(key, dockerfile))
   return [
     ...dockerfiles.flatMap(({ key, dockerfile }) => [
       // An untrusted Dockerfile could name any file on this machine as its original.
       ...(areBuildsUntrusted() ? [] : findOutdatedCopy(dockerfile.build.dockerfile, dockerfile.text)),
       ...findUnexposedPorts(dockerfile, documents, image => keyFor(image, keys) === key),
     ]),
-    ...(first ? [{ kind: 'unset-args', first, others } as const] : []),
+    ...warnOfUnsetArgs(dockerfiles.flatMap(({ key, dockerfile }) => findUnsetArgs(key, dockerfile))),
   ]
 }
 
 /** A warning if a Dockerfile that `init` has extended no longer starts with the text of its original. */
-export function findOutdatedCopy(dockerfile: string, text: string): readonly Warning[] {
+export function findOutdatedCopy(dockerfile: string, text: string): readonly string[] {
   const [, copy, path] = new RegExp(`^([^]*)\\n${copyMark}(.+)`).exec(text) ?? []
   const original = path && resolve(dirname(dockerfile), path)
   if (!original || !existsSync(original) || peekText(original).trimEnd() === cleanText(copy ?? '').trimEnd()) return []
-  return [{ kind: 'outdated-copy', dockerfile: showPath(dockerfile), original: showPath(original) }]
+  return [
+    `${showPath(dockerfile)} is built in place of ${showPath(original)}, and they differ. Make the same edit in both, or delete the comment that names the original`,
+  ]
 }
 
 /** The `ARG`s without a value that an instruction may need. `RUN` has them in its environment. */
@@ -50,4 +50,12 @@ function findUnsetArgs(key: string, { unsetArgs, stages, placeOf }: Dockerfile) 
       return !isOptional && (uses.length > 0 || later.some(each => each.name === 'RUN'))
     })
     .map(({ name, line }) => ({ key, name, place: placeOf(line) }))
+}
+
+function warnOfUnsetArgs([first, ...others]: ReturnType<typeof findUnsetArgs>): readonly string[] {
+  if (!first) return []
+  const more = [...new Set(others.map(({ name, key }) => (key === first.key ? name : `${name} of ${key}`)))]
+  return [
+    `${first.place}: ARG ${first.name} has no value${more.length > 0 ? `, nor ${more.length > 1 ? 'have' : 'has'} ${more.join(', ')}` : ''}. Add args: { ${first.name}: VALUE } to the image ${first.key}; "" leaves it empty`,
+  ]
 }

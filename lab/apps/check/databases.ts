@@ -53,13 +53,17 @@ const passwordSubstitute =
 /** Settings for which the image's start script exits, unless the data folder has a database already. */
 function findInvalidCredentials(
   image: string,
-  workload: AnyObject,
+  { id, object: workload }: Declared,
   container: Field,
   variables: ReadonlyMap<string, Field>,
-): Pick<Finding, 'path' | 'cause'> | undefined {
+): Pick<Finding, 'path' | 'message' | 'next'> | undefined {
   const user = variables.get('MYSQL_USER')
   if (/(^|\/)mysql(:|$)/.test(image) && user?.value === 'root')
-    return { path: user.path, cause: { kind: 'root-as-user', image } }
+    return {
+      path: user.path,
+      message: `${id} runs ${image}, which does not create a database with MYSQL_USER=root`,
+      next: 'Remove MYSQL_USER and MYSQL_PASSWORD, or use another user. MYSQL_ROOT_PASSWORD sets the root password.',
+    }
   const indirect = valuesAt(container.value, 'env').flatMap(each =>
     fieldAt(each, ['valueFrom']) ? stringsAt(each, 'name') : [],
   )
@@ -70,10 +74,12 @@ function findInvalidCredentials(
     [...variables.keys()].some(name => passwordSubstitute.test(name)) ||
     valuesAt(container.value, 'envFrom.secretRef').length > 0
   if (!isEmpty || mayHaveSubstitute || !/postg|timescale|pgvector|mysql|mariadb/.test(image)) return undefined
-  if (field) return { path: field.path, cause: { kind: 'empty-password', image, variable: name } }
+  const next = 'Set a password, here and in the clients.'
+  const refusal = `${id} runs ${image}, which does not create a database`
+  if (field) return { path: field.path, message: `${refusal} with an empty ${name}`, next }
   if (mayNeedNoPassword(workload, container, variables)) return undefined
   const missing = /mysql|mariadb/.test(image) ? 'MYSQL_ROOT_PASSWORD' : 'POSTGRES_PASSWORD'
-  return { path: [...container.path, 'image'], cause: { kind: 'no-password', image, variable: missing } }
+  return { path: [...container.path, 'image'], message: `${refusal} without ${missing}`, next }
 }
 
 /** The container may be a client, get its data from an init container, or have variables that the files do not show. */
@@ -107,12 +113,13 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
     yield {
       declared,
       path,
-      cause: { kind: 'moved-data-folder', image, earlier: postgresBefore18, folder },
+      message: `${declared.id} runs ${image}, which since version 18 does not start with a volume at ${postgresBefore18}`,
+      next: `Pin the version that wrote the data, such as \`image: postgres:17\`, or mount a new volume at ${folder}.`,
       severity: errorIf(startsPods(object)),
     }
   const invalidCredentials = fieldAt(container.value, ['command'])
     ? undefined
-    : findInvalidCredentials(image, object, container, variables)
+    : findInvalidCredentials(image, declared, container, variables)
   if (invalidCredentials)
     yield {
       declared,
@@ -131,7 +138,8 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
     yield {
       declared,
       path,
-      cause: { kind: 'database-without-volume', image, folder },
+      message: `${declared.id} runs ${image} without a volume at ${folder}: its data is lost whenever the container restarts`,
+      next: 'Mount a PersistentVolumeClaim exactly there, or an `emptyDir` for scratch data. Dump existing data first.',
       severity: 'warning',
     }
 
@@ -139,7 +147,8 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
     yield {
       declared,
       path: [...container.path, 'command'],
-      cause: { kind: 'database-in-shell' },
+      message: `${declared.id} starts its database from a shell, which may not pass on SIGTERM: a restart can lose recent writes`,
+      next: "Write `exec` before the server's command.",
       severity: 'warning',
     }
 
@@ -151,7 +160,8 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
     yield {
       declared,
       path: ['spec', 'replicas'],
-      cause: { kind: 'database-replicas', replicas: replicasOf(object) },
+      message: `${declared.id} runs ${replicasOf(object)} database servers on the files of one claim, which can corrupt them`,
+      next: 'Write `replicas: 1` and `strategy: { type: Recreate }`.',
       severity: 'warning',
     }
 }

@@ -6,9 +6,9 @@ import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { Catalog } from '../../../kube/manifest/catalog.ts'
 import { deployment, documentsOf } from '../../../kube/manifest/testing/objects.ts'
 import type { BuildOf } from '../read/dockerfile.ts'
+import { wordFinding } from './finding.ts'
 import { compareCpus, type Emulation, findForeignCpus } from './foreign-cpus.ts'
 import { reportFindings } from './reporter.ts'
-import { wordFinding } from './wording/findings.ts'
 
 /** The header of elf(5), and one program header: PT_INTERP or PT_LOAD. */
 function elf(machine: number, isDynamic: boolean): Buffer {

@@ -1,7 +1,7 @@
 /** Images and programs for another CPU than that of the nodes, such as a course's x86-64 programs on a MacBook. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { errorIf, type Severity } from '../../../engine/errors.ts'
+import { errorIf, type Problem, type Severity } from '../../../engine/errors.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { architectureIn, type LinuxProgram, readLinuxProgram } from '../../../kube/images/platform.ts'
@@ -52,17 +52,20 @@ export function compareCpus(objects: readonly Declared[], buildOf: BuildOf, node
       const dockerfile = readDockerfileOf(buildOf(declared, imageOf(container)), nodes.platform)
       if (!dockerfile) return []
       const found = [...checkStages(dockerfile, nodes), ...checkPrograms(container, dockerfile, nodes)]
-      return found.flatMap(({ severity, ...verdict }) => {
-        if (reported.has(verdict.place)) return []
-        reported.add(verdict.place)
+      return found.flatMap(({ severity, ...problem }) => {
+        if (reported.has(problem.place)) return []
+        reported.add(problem.place)
         const isFatal = severity === 'error' && startsPods(declared.object)
-        return { ...verdict, declared, path: container.path, severity: errorIf(isFatal) }
+        return { ...problem, declared, path: container.path, severity: errorIf(isFatal) }
       })
     }),
   )
 }
 
-type Verdict = Pick<Finding, 'cause' | 'severity' | 'place'>
+const onOtherHosts = (architecture: string): string =>
+  architecture === 'amd64'
+    ? 'use x86-64 hosts: `init --from academy`, or `--from ec2`, which costs money'
+    : `use ${architecture} hosts`
 
 /** Undefined if the nodes run the programs of this architecture. */
 function rateArchitecture(architecture: string, nodes: Nodes): Severity | undefined {
@@ -73,14 +76,23 @@ function rateArchitecture(architecture: string, nodes: Nodes): Severity | undefi
 }
 
 /** A stage whose files are only copied runs nothing. */
-const checkStages = ({ stages, placeOf }: Dockerfile, nodes: Nodes): readonly Verdict[] =>
+const checkStages = ({ stages, placeOf }: Dockerfile, nodes: Nodes): readonly Problem[] =>
   stages
     .filter(stage => stage === stages.at(-1) || stage.instructions.some(({ name }) => name === 'RUN'))
-    .flatMap(({ platform, instructions: [from] }): Verdict | [] => {
+    .flatMap(({ platform, instructions: [from] }): Problem | [] => {
       const severity = rateArchitecture(architectureIn(platform), nodes)
       if (!severity || !from) return []
-      const facts = { wanted: platform, nodes: nodes.platform, isCertain: severity === 'error' }
-      return { cause: { kind: 'foreign-platform', ...facts }, severity, place: placeOf(from.line) }
+      const isCertain = severity === 'error'
+      return {
+        message: `This stage is for ${platform}, but the nodes are ${nodes.platform} and ${isCertain ? 'have no' : 'may have no'} emulator`,
+        next:
+          `Remove \`--platform\`, or ${onOtherHosts(architectureIn(platform))}. ` +
+          (isCertain
+            ? 'With Docker Desktop, the hosts of `init --from docker` emulate it.'
+            : 'Or install qemu-user-static on the machine that runs the hosts.'),
+        severity,
+        place: placeOf(from.line),
+      }
     })
     .slice(-1)
 
@@ -110,20 +122,22 @@ function listPrograms(container: Field, dockerfile: Dockerfile): readonly Copied
   })
 }
 
-function checkPrograms(container: Field, dockerfile: Dockerfile, nodes: Nodes): readonly Verdict[] {
+function checkPrograms(container: Field, dockerfile: Dockerfile, nodes: Nodes): readonly Problem[] {
   const programs = listPrograms(container, dockerfile)
   const isForeign = ({ architecture, platform }: CopiedProgram): boolean => architecture !== architectureIn(platform)
   // An image with programs for several CPUs chooses among them.
   const candidates = programs.every(isForeign) ? programs : programs.filter(one => one.isStarted && isForeign(one))
   const mayHaveLibraries = dockerfile.text.includes('--add-architecture')
-  return candidates.flatMap(({ architecture, isDynamic, isStarted, source, line, platform }): Verdict | [] => {
+  return candidates.flatMap(({ architecture, isDynamic, isStarted, source, line, platform }): Problem | [] => {
     const onNodes = rateArchitecture(architecture, nodes)
     // An emulator does not bring the program's dynamic loader.
     const severity = isDynamic && !mayHaveLibraries ? 'error' : onNodes
     if (!severity) return []
-    const facts = { source: showPath(source), architecture, platform, nodesRunIt: !onNodes }
     return {
-      cause: { kind: 'foreign-program', ...facts },
+      message: `${showPath(source)} is a program for ${architecture}, but its image is built for ${platform}`,
+      next: onNodes
+        ? `Compile it for ${architectureIn(platform)}, or ${onOtherHosts(architecture)}.`
+        : `Write \`FROM --platform=linux/${architecture}\` in its stage: the nodes can run that.`,
       severity: errorIf(severity === 'error' && isStarted),
       place: dockerfile.placeOf(line),
     }

@@ -5,6 +5,7 @@ import { gatewayKindOf, kindOf } from '../../../kube/api/kinds.ts'
 import { type AnyObject, showRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { type Catalog, type Declared, indexBy } from '../../../kube/manifest/catalog.ts'
+import { gatewayApi } from '../../../kube/manifest/gateway/crds.ts'
 import {
   findMismatch,
   hasLabClass,
@@ -26,7 +27,6 @@ import { isManagedByLab } from '../../../kube/manifest/ownership.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { fieldsAt, listReferences, rootOf, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import type { Finding } from './finding.ts'
-import type { Effect } from './wording/network.ts'
 
 export function findGatewayProblems(catalog: Catalog, objects: readonly Declared[]): readonly Finding[] {
   // An unknown kind has a finding of its own.
@@ -64,7 +64,8 @@ function findMissingController(catalog: Catalog, [firstObject]: readonly Declare
     {
       declared,
       path: [],
-      cause: { kind: 'no-gateway-controller', route: firstObject.id, app: bundle.name, version, omit },
+      message: `Nothing serves ${firstObject.id}: ${bundle.name} brings the CRDs of Gateway API ${version ?? 'of an unknown version'}, but no app has a controller`,
+      next: `Write under apps.${bundle.name}: \`omit: [${omit}]\`. The lab then installs ${gatewayApi.version}, and its Traefik serves the routes. Or add your controller as an app.`,
       severity: 'error',
       async isResolved(reader) {
         const roles = await reader.list({ apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'ClusterRole' })
@@ -87,7 +88,8 @@ function findUnattachedRoute(catalog: Catalog, declared: Declared, parent: Paren
     {
       declared,
       path: parent.path,
-      cause: { kind: 'unattached-route', gateway, mismatches: reasons },
+      message: `${declared.id} matches no listener of ${showRef(gateway.ref)}: ${reasons.join('; ')}`,
+      next: `Change the route, or the Gateway at ${gateway.place}.`,
       severity: 'error',
     },
   ]
@@ -97,10 +99,13 @@ function findUnattachedRoute(catalog: Catalog, declared: Declared, parent: Paren
 function describeMissingGateway(catalog: Catalog, declared: Declared, { ref, path, value }: Parent): Finding {
   const [section = 'http'] = stringsAt(value, 'sectionName')
   const others = catalog.objects.flatMap(other => (isGateway(other.ref) ? showRef(other.ref) : []))
+  const listener = `{ name: ${section}, protocol: HTTP, port: 80, allowedRoutes: { namespaces: { from: All } } }`
+  const manifest = `{ apiVersion: ${ref.apiVersion}, kind: Gateway, metadata: { name: ${ref.name}, namespace: ${ref.namespace} }, spec: { gatewayClassName: ${labGatewayClass.name}, listeners: [${listener}] } }`
   return {
     declared,
     path,
-    cause: { kind: 'missing-gateway', ref, section, others },
+    message: `${declared.id} refers to ${showRef(ref)}, which no file declares`,
+    next: `${others.length > 0 ? `Use ${others.join(' or ')}, or add` : 'Add'} a file with \`${manifest}\``,
     severity: 'error',
     missing: [ref.kind, ref.name],
     async isResolved(reader) {
@@ -117,7 +122,8 @@ const findUnsupportedListeners = (declared: Declared): readonly Finding[] =>
     return {
       declared,
       path: [...path, 'port'],
-      cause: { kind: 'unsupported-listener', protocol, port },
+      message: `${declared.id} listens for ${protocol} on port ${port}, but the lab's Traefik does not`,
+      next: 'Use HTTP on port 80, and HTTPS or TLS on 443. For any other port, use a Service of type NodePort.',
       severity: 'error',
     }
   })
@@ -139,7 +145,8 @@ function findMissingGrants(catalog: Catalog, declared: Declared): readonly Findi
     return {
       declared,
       path,
-      cause: { kind: 'missing-grant', from, to },
+      message: `${declared.id} refers to ${showRef(to)} in another namespace, which no ReferenceGrant permits`,
+      next: `Add one in ${to.namespace}, from the kind ${from.kind} of ${from.namespace} to the kind ${to.kind}.`,
       severity: 'error',
       isResolved: async (reader: ClusterReader) =>
         (await reader.list({ apiVersion: labGatewayClass.apiVersion, kind: 'ReferenceGrant' })).some(permits),
@@ -147,16 +154,23 @@ function findMissingGrants(catalog: Catalog, declared: Declared): readonly Findi
   })
 }
 
+const effects = {
+  fails: 'does not support',
+  ignored: 'ignores',
+  shared: 'mixes up between routes to the same Service',
+}
+
 /** What Traefik 3.7.1 lacks: a field, or certain values of it, and whether using it makes requests fail. */
-const unsupported: readonly { readonly at: string; readonly values?: RegExp; readonly effect: Effect }[] = [
-  { at: 'kind', values: /^ListenerSet$/, effect: 'fails' },
-  { at: 'spec.rules.filters.type', values: unsupportedFilter, effect: 'fails' },
-  { at: 'spec.rules.backendRefs.filters', effect: 'shared' },
-  { at: 'spec.rules.timeouts', effect: 'ignored' },
-  { at: 'spec.parentRefs.kind', values: /^Service$/, effect: 'ignored' },
-  { at: 'spec.addresses', effect: 'ignored' },
-  { at: 'spec.tls.frontend', effect: 'ignored' },
-]
+const unsupported: readonly { readonly at: string; readonly values?: RegExp; readonly effect: keyof typeof effects }[] =
+  [
+    { at: 'kind', values: /^ListenerSet$/, effect: 'fails' },
+    { at: 'spec.rules.filters.type', values: unsupportedFilter, effect: 'fails' },
+    { at: 'spec.rules.backendRefs.filters', effect: 'shared' },
+    { at: 'spec.rules.timeouts', effect: 'ignored' },
+    { at: 'spec.parentRefs.kind', values: /^Service$/, effect: 'ignored' },
+    { at: 'spec.addresses', effect: 'ignored' },
+    { at: 'spec.tls.frontend', effect: 'ignored' },
+  ]
 
 const findUnsupported = (declared: Declared): readonly Finding[] =>
   unsupported.flatMap(({ at, values, effect }) =>
@@ -165,7 +179,8 @@ const findUnsupported = (declared: Declared): readonly Finding[] =>
       .map(({ value, path }) => ({
         declared,
         path,
-        cause: { kind: 'unsupported-gateway-field', field: values ? `${at}: ${value}` : at, effect },
+        message: `${declared.id} has \`${values ? `${at}: ${value}` : at}\`, which Traefik ${effects[effect]}`,
+        next: `${effect === 'fails' ? 'Remove it, or' : 'If the app depends on that,'} add another controller as an app: docs/systems/platform.md#gateway-api`,
         severity: errorIf(effect === 'fails'),
       })),
   )
@@ -186,7 +201,15 @@ function findShadowedHosts(catalog: Catalog, declared: Declared): readonly Findi
     )
     .filter(name => wildcards.some(({ host }) => matchesHostname(host, name)))
   if (hosts.length === 0) return []
-  return [{ declared, path: ['spec'], cause: { kind: 'shadowed-hosts', hosts }, severity: 'warning' }]
+  return [
+    {
+      declared,
+      path: ['spec'],
+      message: `${declared.id} also gets the HTTP requests for ${hosts.join(', ')}, which are then not redirected to HTTPS`,
+      next: 'Give it `hostnames` of its own.',
+      severity: 'warning',
+    },
+  ]
 }
 
 /** Apps and Gateways may share a host name, but only one of them gets the requests for a path. */
@@ -204,7 +227,8 @@ export function findHostClashes(catalog: Catalog, objects: readonly Declared[]):
     findings.set(declared, {
       declared,
       path: ['spec'],
-      cause: { kind: 'host-clash', url, own: declared, other: conflicting },
+      message: `${showRef(declared.ref)} of ${declared.bundle.name} and ${showRef(conflicting.ref)} of ${conflicting.bundle.name} both claim ${url}, and only one gets its requests`,
+      next: `Give one of them another host name or path. The other is at ${conflicting.place}.`,
       // One of two Ingress objects may be a canary, and one app may offer two routes to the same pods.
       severity: errorIf(hasRoute && declared.bundle !== conflicting.bundle),
       ...(hasRoute && { isResolved: hasForeignCrds }),

@@ -10,9 +10,16 @@ import { type BuildOf, imageOf, readDockerfileOf } from '../read/dockerfile.ts'
 import type { Finding } from './finding.ts'
 import { planNodes } from './resource-requests.ts'
 import { selectNodes, startsPods } from './scheduling.ts'
-import { type ImageUse, namesOf } from './wording/images.ts'
 
-export interface AppImageUse extends ImageUse, Pick<Finding, 'declared' | 'path'> {
+/** An image that a container or a Dockerfile names, and that the app does not build. */
+export interface AppImageUse extends Pick<Finding, 'declared' | 'path'> {
+  /** The image name as written in the manifest or Dockerfile. */
+  readonly written: string
+  /** The fully qualified image name. */
+  readonly reference: string
+  /** For a base image: the Dockerfile that names it, and the place of its `FROM`. */
+  readonly dockerfile?: string
+  readonly place?: string
   readonly isMirrored: boolean
   /** Whether `up` certainly needs it. */
   readonly isNeeded: boolean
@@ -55,6 +62,9 @@ export const isLoaded = (
   { dockerfile, written }: Pick<AppImageUse, 'dockerfile' | 'written'>,
   loaded: readonly string[],
 ): boolean => !dockerfile && loaded.includes(qualifyName(written) ?? '')
+
+export const namesOf = (uses: readonly AppImageUse[]): string =>
+  [...new Set(uses.map(({ written }) => written))].join(', ')
 
 /** `pulls postgres:16, node:20-alpine from docker.io`. */
 export function describeOrigins(uses: readonly AppImageUse[], loaded: readonly string[]): readonly string[] {

@@ -14,10 +14,9 @@ import { containerFields, fieldsAt, podFields, rootOf, stringsAt, valuesAt } fro
 import { mappingAt, matches, podLabelsOf } from '../../../kube/manifest/selectors.ts'
 import type { Finding } from './finding.ts'
 import type { Definitions } from './schemas.ts'
-import type { Violation } from './wording/fields.ts'
 
-/** A `doubtful` violation depends on cluster settings or defaults. */
-type Fault = readonly [path: FieldPath, violation: Violation, certainty?: 'doubtful']
+/** `what` follows the field's name, and quotes no value of a Secret. A `doubtful` fault depends on the cluster's settings. */
+type Fault = readonly [path: FieldPath, what: string, next: string, certainty?: 'doubtful']
 
 /** Returns the check for the objects of one kind. */
 export function createFieldCheck(
@@ -55,10 +54,11 @@ function toFindings(declared: Declared, problems: Fault[], serviceSubnet: string
   // A misspelled or misplaced field would also fail the checks below.
   if (problems.length === 0)
     problems.push(...checkPod(object), ...(rules[kindOf(object)]?.(object, serviceSubnet) ?? []))
-  return problems.map(([path, violation, certainty]) => ({
+  return problems.map(([path, what, next, certainty]) => ({
     declared,
     path,
-    cause: { kind: 'invalid-field', path, violation },
+    message: `${declared.id}: ${path.join('.').replace(/\.(\d+)(?=\.|$)/g, '[$1]')} ${what}`,
+    next,
     isInvalid: certainty !== 'doubtful',
     severity: errorIf(certainty !== 'doubtful'),
   }))
@@ -86,6 +86,15 @@ const essentialFields = [
   'roleRef',
 ]
 
+const typeNames: Readonly<Record<string, readonly [name: string, next: string]>> = {
+  string: ['text', 'Write one value, in quotes.'],
+  integer: ['a whole number', 'Write a number, without quotes.'],
+  number: ['a number', 'Write a number, without quotes.'],
+  boolean: ['true or false', 'Write it without quotes.'],
+  array: ['a list', 'Start each item with `- `.'],
+  object: ['a mapping', 'Write `key: value`, with a space after the colon and no dash before the key.'],
+}
+
 /** Errors that only wrap others have no explanation. */
 function explain(
   { keyword, instanceLocation, params }: OutputUnit,
@@ -98,46 +107,51 @@ function explain(
     .map(step => decodeURIComponent(step).replaceAll('~1', '/').replaceAll('~0', '~'))
   // The validator also counts a known field as additional if its value is invalid.
   if (keyword === 'false' && !Object.hasOwn(schemaOf(path.slice(0, -1)).properties ?? {}, String(path.at(-1))))
-    return [[path, explainUnknown(path, schemaOf)]]
+    return [[path, 'is an unknown field', adviseOnUnknown(path, schemaOf)]]
   const value = fieldAt(object, path)
   // Null stands for a field that is not set.
   if (value === null) return []
   const schema = schemaOf(path)
+  const refusal = `cannot be ${JSON.stringify(value)}`
   switch (keyword) {
     case 'required': {
       const name = String(params?.missingProperty)
       const example = `${name}: ${schemaOf([...path, name]).enum?.[0] ?? '...'}`
-      const problem = [[...path, name], { kind: 'missing', example }] as const
+      const problem = [[...path, name], 'is missing', `Add \`${example}\`.`] as const
       const isEssential = essentialFields.includes(name) || (name === 'name' && path.at(-2) === 'env')
       return [isEssential ? problem : [...problem, 'doubtful']]
     }
-    case 'type':
-      return [[path, { kind: 'wrong-type', type: String([schema.type].flat()[0]) }]]
+    case 'type': {
+      const type = String([schema.type].flat()[0])
+      const [name, next = 'Correct the value.'] = typeNames[type] ?? [type]
+      return [[path, `must be ${name}`, next]]
+    }
     case 'enum':
-      return [[path, { kind: 'not-allowed', value, allowed: schema.enum?.filter(item => item !== '') ?? [] }]]
+      return [[path, refusal, `Write one of: ${(schema.enum ?? []).filter(item => item !== '').join(', ')}.`]]
     case 'pattern':
     case 'minimum':
     case 'maximum':
-      if (schema.description) return [[path, { kind: 'wrong-form', value, form: schema.description }]]
-      return [[path, { kind: 'past-bound', value, keyword, bound: String(schema[keyword]) }]]
+      if (schema.description) return [[path, refusal, `Write ${schema.description}.`]]
+      return [[path, refusal, `The ${keyword} is ${schema[keyword]}.`]]
     default:
       return []
   }
 }
 
 /** Most unknown fields are misspelled, indented one level too much or too little, or in the wrong list. */
-function explainUnknown(path: FieldPath, schemaOf: (path: FieldPath) => Schema): Violation {
+function adviseOnUnknown(path: FieldPath, schemaOf: (path: FieldPath) => Schema): string {
   const [name, parent] = [String(path.at(-1)), path.slice(0, -1)]
   const fieldsOf = (at: FieldPath) => Object.keys(schemaOf(at).properties ?? schemaOf([...at, 0]).properties ?? {})
   const suggestion = closest(name, fieldsOf(parent), 2)
-  if (suggestion) return { kind: 'misspelled', meant: suggestion }
+  if (suggestion) return `Did you mean \`${suggestion}\`?`
   const ancestors = parent.map((_, depth) => parent.slice(0, depth)).reverse()
   const childrenOf = (at: FieldPath) => fieldsOf(at).map(field => [...at, field])
   const isItem = /^\d+$/.test(String(parent.at(-1)))
   const otherLists = isItem ? childrenOf(parent.slice(0, -2)).filter(at => schemaOf(at).items) : []
   const likelyParent = [...ancestors, ...childrenOf(parent), ...otherLists].find(at => fieldsOf(at).includes(name))
-  if (!likelyParent) return { kind: 'unknown' }
-  return { kind: 'misplaced', parent: likelyParent.filter(key => Number.isNaN(Number(key))).join('.') }
+  if (!likelyParent) return 'Remove it; `kubectl explain` lists the fields.'
+  const owner = likelyParent.filter(key => Number.isNaN(Number(key))).join('.')
+  return `Check its indentation: ${owner || 'the top level'} has such a field.`
 }
 
 function* checkPod(workload: AnyObject): Iterable<Fault> {
@@ -147,36 +161,54 @@ function* checkPod(workload: AnyObject): Iterable<Fault> {
     ...stringsAt(pod.value, 'volumes.name'),
     ...stringsAt(workload, 'spec.volumeClaimTemplates.metadata.name'),
   ]
-  if (valuesAt(pod.value, 'containers').length === 0) yield [[...pod.path, 'containers'], { kind: 'no-container' }]
+  if (valuesAt(pod.value, 'containers').length === 0)
+    yield [[...pod.path, 'containers'], 'is empty', 'Add a container.']
   const names = new Set<unknown>()
   for (const container of containerFields(workload)) {
     const { value, path } = container
     for (const field of ['name', 'image'])
-      if (!fieldAt(value, [field])) yield [[...path, field], { kind: 'missing', example: `${field}: NAME` }]
-    if (names.has(fieldAt(value, ['name']))) yield [[...path, 'name'], { kind: 'repeated-name' }]
+      if (!fieldAt(value, [field])) yield [[...path, field], 'is missing', `Add \`${field}: NAME\`.`]
+    if (names.has(fieldAt(value, ['name'])))
+      yield [[...path, 'name'], 'is the name of another container', 'Rename one of them.']
     names.add(fieldAt(value, ['name']))
     for (const mount of fieldsAt([container], 'volumeMounts.name'))
       if (!volumes.includes(String(mount.value)))
-        yield [mount.path, { kind: 'no-such-volume', name: String(mount.value), volumes }]
+        yield [
+          mount.path,
+          'names no volume of the pod',
+          `Add ${mount.value} to \`volumes\`${volumes.length > 0 ? `, or use one of: ${volumes.join(', ')}` : ''}.`,
+        ]
     for (const variable of fieldsAt([container], 'env'))
       if (fieldAt(variable.value, ['value']) && fieldAt(variable.value, ['valueFrom']))
-        yield [[...variable.path, 'value'], { kind: 'two-values' }]
+        yield [
+          [...variable.path, 'value'],
+          'cannot be combined with `valueFrom`',
+          'Keep one of them, or start a new `- name:`.',
+        ]
     for (const [resource, limit] of Object.entries(mappingAt(value, 'resources.limits')))
       if (parseQuantity(fieldAt(value, ['resources', 'requests', resource])) > parseQuantity(limit))
-        yield [[...path, 'resources', 'requests', resource], { kind: 'above-limit', limit: String(limit) }]
+        yield [[...path, 'resources', 'requests', resource], 'is above its limit', `Request at most ${limit}.`]
     for (const probe of ['readiness', 'liveness', 'startup'])
       for (const port of ['httpGet', 'tcpSocket'].flatMap(action =>
         fieldsAt([container], `${probe}Probe.${action}.port`),
       ))
         if (typeof port.value === 'string' && !stringsAt(value, 'ports.name').includes(port.value))
-          yield [port.path, { kind: 'no-such-port' }, 'doubtful']
+          yield [port.path, 'matches no container port name', "Write the port's number, without quotes.", 'doubtful']
   }
   if (workload.kind === 'Pod') return
   const policies = workload.kind.endsWith('Job') ? ['OnFailure', 'Never'] : ['Always']
   if (!policies.includes(String(fieldAt(pod.value, ['restartPolicy']) || 'Always')))
-    yield [[...pod.path, 'restartPolicy'], { kind: 'restart-policy', policies }]
+    yield [
+      [...pod.path, 'restartPolicy'],
+      `must be ${policies.join(' or ')}`,
+      `Write \`restartPolicy: ${policies[0]}\`.`,
+    ]
   if (workload.apiVersion === 'apps/v1' && !matches(fieldAt(workload, ['spec', 'selector']), podLabelsOf(workload)))
-    yield [['spec', 'selector'], { kind: 'other-labels' }]
+    yield [
+      ['spec', 'selector'],
+      "does not match the pods' labels",
+      'Repeat its labels in spec.template.metadata.labels.',
+    ]
 }
 
 function isBase64(text: string): boolean {
@@ -192,11 +224,12 @@ function* checkData(object: AnyObject): Iterable<Fault> {
     for (const [key, value] of Object.entries(mappingAt(object, field))) {
       const isEncoded = object.kind === 'Secret' || field === 'binaryData'
       bytes += Buffer.byteLength(String(value ?? ''), isEncoded ? 'base64' : 'utf8')
-      if (!/^[-\w.]{1,253}$/.test(key)) yield [[field, key], { kind: 'invalid-key' }]
+      if (!/^[-\w.]{1,253}$/.test(key))
+        yield [[field, key], 'is not a valid key', 'Use letters, digits, dashes, dots and underscores.']
       if (isEncoded && !isBase64(String(value ?? '')))
-        yield [[field, key], { kind: 'not-base64', plainField: field === 'data' ? 'stringData' : 'data' }]
+        yield [[field, key], 'is not base64', `Plain text goes under \`${field === 'data' ? 'stringData' : 'data'}:\`.`]
     }
-  if (bytes > maxDataBytes) yield [['data'], { kind: 'too-large' }]
+  if (bytes > maxDataBytes) yield [['data'], 'is larger than 1 MiB', 'Put large files into the image or a volume.']
 }
 
 /** Rules that relate several fields, by kind. */
@@ -207,28 +240,34 @@ const rules: Readonly<Record<string, (object: AnyObject, serviceSubnet: string) 
     const ports = fieldsAt([rootOf(service)], 'spec.ports')
     const { type, clusterIP, clusterIPs } = mappingAt(service, 'spec')
     if (ports.length === 0 && type !== 'ExternalName' && clusterIP !== 'None' && !clusterIPs)
-      yield [['spec', 'ports'], { kind: 'no-ports' }]
+      yield [['spec', 'ports'], 'is missing', 'Add `ports: [{ port: NUMBER }]`, or `clusterIP: None`.']
     // A Service that was exported from another cluster keeps its ClusterIP from that cluster.
     if (isIPv4(String(clusterIP)) && !overlaps(`${clusterIP}/32`, serviceSubnet))
-      yield [['spec', 'clusterIP'], { kind: 'outside-subnet', subnet: serviceSubnet }, 'doubtful']
+      yield [
+        ['spec', 'clusterIP'],
+        `is outside the service network, ${serviceSubnet}`,
+        'Remove `clusterIP` and `clusterIPs`.',
+        'doubtful',
+      ]
     for (const { value, path } of ports) {
       const nodePort = Number(fieldAt(value, ['nodePort']) ?? 0)
-      if (ports.length > 1 && !fieldAt(value, ['name'])) yield [[...path, 'name'], { kind: 'unnamed-port' }]
+      if (ports.length > 1 && !fieldAt(value, ['name']))
+        yield [[...path, 'name'], 'is missing', 'Name each port if there are several.']
       if (nodePort && (type || 'ClusterIP') === 'ClusterIP')
-        yield [[...path, 'nodePort'], { kind: 'needless-node-port' }]
+        yield [[...path, 'nodePort'], 'is not for the type ClusterIP', 'Write `type: NodePort`.']
       else if (nodePort && (nodePort < 30000 || nodePort > 32767))
-        yield [[...path, 'nodePort'], { kind: 'node-port-range' }, 'doubtful']
+        yield [[...path, 'nodePort'], 'is outside the default range', 'Use a port from 30000 to 32767.', 'doubtful']
     }
   },
   *ClusterRoleBinding(binding) {
     for (const { value, path } of fieldsAt([rootOf(binding)], 'subjects'))
       if (fieldAt(value, ['kind']) === 'ServiceAccount' && !fieldAt(value, ['namespace']))
-        yield [[...path, 'namespace'], { kind: 'no-namespace' }]
+        yield [[...path, 'namespace'], 'is missing', "Add the ServiceAccount's `namespace`."]
   },
   *PersistentVolumeClaim(claim) {
     if (valuesAt(claim, 'spec.accessModes').length === 0)
-      yield [['spec', 'accessModes'], { kind: 'missing', example: 'accessModes: [ReadWriteOnce]' }]
+      yield [['spec', 'accessModes'], 'is missing', 'Add `accessModes: [ReadWriteOnce]`.']
     if (valuesAt(claim, 'spec.resources.requests.storage').length === 0)
-      yield [['spec', 'resources'], { kind: 'no-storage' }]
+      yield [['spec', 'resources'], 'requests no storage', 'Write `resources: { requests: { storage: 1Gi } }`.']
   },
 }

@@ -9,7 +9,6 @@ import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { containerFields, fieldsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { type BuildOf, type Dockerfile, imageOf, readDockerfileOf } from '../read/dockerfile.ts'
 import { locate } from '../read/field-location.ts'
-import type { Warning } from '../warnings.ts'
 import type { Finding } from './finding.ts'
 
 /** Probes of a built image on a port that neither the manifests, nor the Dockerfile, nor its sources name. */
@@ -46,7 +45,8 @@ export const findMisdirectedProbes = (
       return {
         declared,
         path: probe.path,
-        cause: { kind: 'misdirected-probe', probe: probe.kind, port: String(probe.value), declaredPorts },
+        message: `${declared.id} has a ${probe.kind} probe on the port ${probe.value}, but its container declares only ${declaredPorts.join(', ')}`,
+        next: `Write \`port: ${declaredPorts[0]}\`. If nothing listens on ${probe.value}, ${probe.kind === 'readiness' ? 'the pod never becomes ready' : 'the container is restarted again and again'}.`,
         severity: 'warning',
       }
     }),
@@ -57,7 +57,7 @@ export function findUnexposedPorts(
   dockerfile: Dockerfile,
   documents: readonly ParsedObject[],
   isBuilt: (image: string) => boolean,
-): readonly Warning[] {
+): readonly string[] {
   const instructions = dockerfile.stages.at(-1)?.instructions ?? []
   const exposed = instructions.filter(({ name }) => name === 'EXPOSE')
   const [first] = exposed
@@ -72,13 +72,7 @@ export function findUnexposedPorts(
       const numbers: readonly string[] = JSON.stringify(settings).match(/\d+/g) ?? []
       if (ports.some(({ value }) => numbers.includes(String(value)))) return []
       if (ports.some(({ value }) => mayListenOn(dockerfile, Number(value), documents))) return []
-      return {
-        kind: 'unexposed-port' as const,
-        place: locate(document, ports[0].path),
-        port: String(ports[0].value),
-        exposedAt: dockerfile.placeOf(first.line),
-        exposed: first.text,
-      }
+      return `${locate(document, ports[0].path)}: the container has the port ${ports[0].value}, but ${dockerfile.placeOf(first.line)} exposes ${first.text}. Use the program's listening port in both files, and as the Service's targetPort`
     }),
   )
 }

@@ -22,10 +22,9 @@ import {
   valuesAt,
 } from '../../../kube/manifest/references.ts'
 import type { BuildOf } from '../read/dockerfile.ts'
-import type { Finding } from './finding.ts'
+import { type Finding, plural } from './finding.ts'
 import { startsPods } from './scheduling.ts'
 import { type Address, listHostReferences, mayCreateObjects } from './services.ts'
-import type { MissingObject, Supply } from './wording/references.ts'
 
 type Use = Reference & { readonly declared: Declared; readonly address?: Address }
 
@@ -58,18 +57,14 @@ export function findUnresolved(
     if (isBuiltInObject(first.ref) || isCreatedLater(first)) return []
     const keys = [...new Set(group.flatMap(keysOf).map(({ value }) => String(value)))]
     const ofKind = byKind.get(first.ref.kind) ?? []
+    const named = showRef(first.ref) + (keys.length > 0 ? ` (keys: ${keys.join(', ')})` : '')
     return {
       declared: first.declared,
       path: first.path,
-      cause: {
-        kind: 'missing-object',
-        ref: first.ref,
-        keys,
-        otherUsers: countOtherUsers(group),
-        fallback: findFallback(first),
-        ...findAlternatives(first, ofKind, isApp(first.declared)),
-      },
+      message: `${nameUsers(group)} to ${named}, which no file declares${describeFallback(first)}`,
+      next: adviseOnMissing(first, ofKind, isApp(first.declared)),
       severity: errorIf(group.some(isEssential)),
+      undeclared: first.ref,
       missing: [first.ref.kind, first.ref.name, ...keys],
       async isResolved(reader) {
         const live = await reader.find(first.ref)
@@ -157,16 +152,22 @@ const portsOf = ({ holder }: Use): readonly Field[] =>
 const keysIn = (object: AnyObject): readonly string[] =>
   ['data', 'binaryData'].flatMap(field => Object.keys(object[field] ?? {}))
 
-const countOtherUsers = (uses: readonly Use[]): number => new Set(uses.map(({ declared }) => declared.id)).size - 1
+/** `Deployment default/web and 2 more refer`. */
+function nameUsers(uses: readonly Use[]): string {
+  const [first, ...others] = new Set(uses.map(({ declared }) => declared.id))
+  return others.length > 0 ? `${first} and ${others.length} more refer` : `${first} refers`
+}
 
-function findFallback({ path }: Use): MissingObject['fallback'] {
-  if (path.includes('imagePullSecrets')) return 'public images'
-  return hasDefaultCertificate(path) ? 'default certificate' : undefined
+/** What happens without an object that is not essential. */
+function describeFallback({ path }: Use): string {
+  if (path.includes('imagePullSecrets')) return '. Only private images need it'
+  return hasDefaultCertificate(path) ? ". HTTPS uses the controller's default certificate" : ''
 }
 
 const entryFields: Readonly<Record<string, string>> = { Secret: 'secrets', ConfigMap: 'configMaps' }
 
-function toSupply({ ref, path }: Use, { bundle }: Declared, key?: string): Supply | undefined {
+/** The line of an app's entry that would supply a Secret or ConfigMap. */
+function describeSupply({ ref, path }: Use, { bundle }: Declared, key?: string): string | undefined {
   const field = entryFields[ref.kind]
   if (!field) return undefined
   let source = '{ envFile: ./.env }'
@@ -175,7 +176,7 @@ function toSupply({ ref, path }: Use, { bundle }: Declared, key?: string): Suppl
   if (path.includes('tls')) source = '{ type: kubernetes.io/tls, files: [./tls.crt, ./tls.key] }'
   if (path.includes('imagePullSecrets'))
     source = '{ type: kubernetes.io/dockerconfigjson, files: { .dockerconfigjson: ./config.json } }'
-  return { app: bundle.name, field, name: ref.name, source }
+  return `under apps.${bundle.name}: \`${field}: { ${ref.name}: ${source} }\``
 }
 
 /** Comparing a name with more candidates than this takes too long if many are missing. */
@@ -191,13 +192,13 @@ const namesNoNamespace = ({ bundle, place, ref }: Declared): boolean =>
   )
 
 /** What a reference may have meant, and how the app's entry could supply the object. */
-function findAlternatives(use: Use, ofKind: readonly Declared[], isApp: boolean) {
+function adviseOnMissing(use: Use, ofKind: readonly Declared[], isApp: boolean): string {
   const { ref, declared } = use
   const namesake = ofKind.find(other => other.ref.name === ref.name)
-  const needsNamespace =
-    namesake?.bundle === declared.bundle && isApp && ref.namespace === 'default' && namesNoNamespace(declared)
-  const reachedBy: MissingObject['reachedBy'] =
-    namesake && use.address ? 'host name' : needsNamespace ? 'namespace of the app' : undefined
+  const elsewhere = namesake && `${namesake.id}, at ${namesake.place}, is in another namespace`
+  if (namesake && use.address) return `${elsewhere}: write the host ${ref.name}.${namesake.ref.namespace}.svc`
+  if (namesake?.bundle === declared.bundle && isApp && ref.namespace === 'default' && namesNoNamespace(declared))
+    return `${elsewhere}. Write under apps.${namesake.bundle.name}: \`namespace: ${namesake.ref.namespace}\`, which acts like \`kubectl apply -n\`. Or give both objects the same namespace.`
   const candidates = ofKind.flatMap(other => (other.ref.namespace === ref.namespace ? [other.ref.name] : []))
   const suggestion =
     closest(ref.name, candidates.slice(0, maxCandidates), 2) ??
@@ -205,7 +206,15 @@ function findAlternatives(use: Use, ofKind: readonly Declared[], isApp: boolean)
       ref.name,
       candidates.filter(name => name.startsWith(ref.name) || ref.name.startsWith(name)),
     )
-  return { namesake, reachedBy, candidates, suggestion, supply: isApp ? toSupply(use, declared) : undefined }
+  const supply = isApp && describeSupply(use, declared)
+  const choice = candidates.length > 0 && candidates.length < 10 ? `one of: ${candidates.join(', ')}` : 'another'
+  return [
+    elsewhere && `${elsewhere}.`,
+    suggestion && `Did you mean ${suggestion}? If not:`,
+    supply ? `Supply it ${supply}` : `Add a manifest for it, or refer to ${choice}.`,
+  ]
+    .filter(Boolean)
+    .join(' ')
 }
 
 /** One finding for all keys or ports that the target lacks. */
@@ -230,21 +239,17 @@ function findMissingParts(
   const [first] = missing
   if (!first) return []
   const names = [...new Set(missing.map(({ name }) => name))]
-  const suggestion = isService ? present.slice(0, 1) : names.flatMap(name => closest(name, present) ?? [])
+  const suggestions = isService ? present.slice(0, 1) : names.flatMap(name => closest(name, present) ?? [])
+  const parts = `${isService ? 'port' : 'key'}${plural(names)} ${names.join(', ')}`
+  const supply = isApp && describeSupply(first.use, target, first.name)
+  const them = names.length > 1 ? 'them' : 'it'
+  const add = suggestions.length > 0 ? `Did you mean ${suggestions.join(', ')}? Otherwise add` : 'Add'
   return [
     {
       declared: first.use.declared,
       path: first.path,
-      cause: {
-        kind: 'missing-parts',
-        target,
-        part: isService ? 'port' : 'key',
-        names,
-        present,
-        suggestions: suggestion,
-        otherUsers: countOtherUsers(missing.map(({ use }) => use)),
-        supply: isApp ? toSupply(first.use, target, first.name) : undefined,
-      },
+      message: `${nameUsers(missing.map(({ use }) => use))} to the ${parts} of ${target.id}, which has ${present.length > 0 ? `only ${present.join(', ')}` : 'none'}`,
+      next: `${add} ${them} at ${target.place}${supply ? `, or supply ${them} ${supply}` : '.'}`,
       severity: errorIf(missing.some(({ use }) => isEssential(use) && (isService || !isCreatedLater(use)))),
       async isResolved(reader) {
         const live = await reader.find(ref)

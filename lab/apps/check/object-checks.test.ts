@@ -32,9 +32,9 @@ import {
 } from '../testing/checked-objects.ts'
 import { dataFolderOf } from './databases.ts'
 import type { Finding } from './finding.ts'
+import { mergeRepeats, wordFinding } from './finding.ts'
 import { loadDefinitions } from './schemas.ts'
 import { findEarlyHooks } from './services.ts'
-import { mergeRepeats, wordFinding } from './wording/findings.ts'
 
 function show(finding: Finding): string {
   const { message, next } = wordFinding(finding)

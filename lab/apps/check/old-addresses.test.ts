@@ -4,8 +4,8 @@ import { writeFolder } from '../../../engine/testing/scratch.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { configMap, deployment, documentsOf, objectOf } from '../../../kube/manifest/testing/objects.ts'
 import { lintApp } from '../testing/checked-objects.ts'
+import { wordFinding } from './finding.ts'
 import { findOldAddresses, formatReplacement } from './old-addresses.ts'
-import { wordFinding } from './wording/findings.ts'
 
 const service = (name: string, port: number, spec = {}) =>
   objectOf('v1', 'Service', name, {

@@ -30,9 +30,7 @@ import { readContainerStart, type Variable } from '../read/container-start.ts'
 import { imageOf, readDockerfileOf } from '../read/dockerfile.ts'
 import { locate } from '../read/field-location.ts'
 import { findAnnouncedNodeAddresses } from '../read/node-address.ts'
-import type { Warning } from '../warnings.ts'
 import type { Finding } from './finding.ts'
-import type { Replacement } from './wording/network.ts'
 
 export interface OldAddress<P extends ParsedObject = ParsedObject> {
   /** The key for `replace`. */
@@ -163,15 +161,14 @@ export function findConflicts(
   })
 }
 
-export const toWarning = ({ use, target }: Conflict): Warning => ({
-  kind: 'address-with-two-uses',
-  place: use.place ?? locate(use.parsed, use.path),
-  text: use.text,
-  variable: use.variable,
-  target,
-  needed: use.target,
-  fix: use.port === undefined ? undefined : formatReplacement({ ...use, text: keyWithPort(use) }),
-})
+export function describeConflict({ use, target }: Conflict): string {
+  const { text, port, variable = 'this one', place = locate(use.parsed, use.path) } = use
+  const next =
+    port === undefined
+      ? 'No port tells the two apart: write another text there, and give it its own key under `replace`'
+      : `Add \`${formatReplacement({ ...use, text: keyWithPort(use) })}\` under \`replace\``
+  return `${place}: ${text} has two uses, and becomes ${target}, but ${variable} seems to need ${use.target}. ${next}`
+}
 
 function findNfsServers<P extends ParsedObject>(parsed: P, services: readonly AnyObject[]): readonly OldAddress<P>[] {
   return fieldsAt(nfsFields(parsed.object), 'server').flatMap(({ value: text, path }) => {
@@ -278,7 +275,7 @@ export function addOldAddresses(
   return [
     ...findings.map(finding => {
       const address = addresses.find(address => isAbout(finding, address) && !address.isGuess)
-      return address ? { ...finding, replacement: toReplacement(address) } : finding
+      return address ? { ...finding, next: `${finding.next}\n${adviseReplacing(address)}` } : finding
     }),
     ...addresses
       .filter(address => !findings.some(finding => isAbout(finding, address)))
@@ -286,12 +283,18 @@ export function addOldAddresses(
   ]
 }
 
-const toReplacement = (address: OldAddress<Declared>): Replacement => ({
-  app: address.parsed.bundle.name,
-  entry: formatReplacement(address),
-  target: address.target,
-  isGuess: address.isGuess,
-})
+const adviseReplacing = (address: OldAddress<Declared>): string =>
+  `Add under apps.${address.parsed.bundle.name}: \`replace: { ${formatReplacement(address)} }\`${address.isGuess ? ', which is a guess' : ''}.`
+
+const descriptions = {
+  'NFS server': text => `mounts from the NFS server ${text}, which is no host of this lab`,
+  'NFS Service': text => `names the Service ${text} as its NFS server, but nodes do not resolve the names of Services`,
+  'unused clusterIP': text => `has ${text}, which is in the Service range, but no Service declares that clusterIP`,
+  address: text => `has the address ${text}, which seems to be of another cluster`,
+  node: text => `announces its node's address with ${text}, which clients outside the nodes' network cannot reach`,
+  placeholder: text => `has the placeholder ${text} in place of an address`,
+  lookup: text => `looks up its public address with ${text}, which need not be where clients reach this lab`,
+} satisfies Record<string, (text: string) => string>
 
 /** A pod that gets an unused address of the Service range has no answer, and a placeholder is no address at all. */
 function toFinding(address: OldAddress<Declared>, serviceSubnet: string): Finding {
@@ -306,7 +309,10 @@ function toFinding(address: OldAddress<Declared>, serviceSubnet: string): Findin
     declared,
     path,
     ...(place && { place }),
-    cause: { kind: 'old-address', text, what: sort, replacement: toReplacement(address) },
+    message: `${declared.id} ${descriptions[sort](text)}`,
+    next:
+      adviseReplacing(address) +
+      (sort === 'placeholder' ? '' : ` If it is right as it is, write \`keep\` in place of \`${target}\`.`),
     severity: errorIf(isUsed && (what === 'placeholder' || isUnusedServiceIp)),
     ...(isIPv4(text) && { isResolved: reader => hasAddress(reader, text) }),
   }

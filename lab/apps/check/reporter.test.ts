@@ -27,9 +27,9 @@ import {
 import { labPlays } from '../../program/library.ts'
 import type { Steps } from '../../program/steps.ts'
 import { runInProcess } from '../../testing/in-process.ts'
+import { wordFinding } from './finding.ts'
 import { listImageUses } from './image-origins.ts'
 import { findUnavailableImages } from './unpullable-images.ts'
-import { wordFinding } from './wording/findings.ts'
 
 const ownRegistry = 'registry.example.org'
 const authority = await createCaCertificate('registry', 2)

@@ -11,11 +11,10 @@ import type { AnyObject } from '../../../kube/api/objects.ts'
 import { listLoadedNames } from '../../../kube/images/loaded.ts'
 import { readText } from '../../../kube/manifest/read/files.ts'
 import { assertNoMistakes } from '../../../kube/manifest/read/parsed.ts'
-import type { Finding } from './finding.ts'
+import { type Finding, mergeRepeats, placeOf, wordFinding } from './finding.ts'
 import { type AppImageUse, isLoaded } from './image-origins.ts'
 import { findResourceShortage } from './resource-requests.ts'
 import { findLocalhostImages, findUnavailableImages, selectExternalImages } from './unpullable-images.ts'
-import { mergeRepeats, placeOf, wordFinding } from './wording/findings.ts'
 
 const listInvalid = (findings: readonly Finding[]): readonly Failure[] =>
   findings
@@ -92,7 +91,9 @@ function report(run: Run, findings: readonly Finding[], unbuilt: Unbuilt = new M
       run.emit(advice)
   const withFixes = findings.map(finding => {
     const { fix } = unbuilt.get(finding.unknownImage ?? '') ?? {}
-    return fix ? { ...finding, build: fix } : finding
+    return fix
+      ? { ...finding, next: `Build it: add \`${fix}\` to the app's entry. Or correct its name or tag.` }
+      : finding
   })
   for (const notice of toNotices(withFixes)) run.emit(notice)
 }

@@ -24,11 +24,15 @@ export const findClusterObjects = (
     const { ref, bundle } = declared
     const part = parts.find(({ objects }) => objects.some(other => keyOf(other) === keyOf(ref)))
     if (!part) return []
-    const app = apps.includes(bundle.name) ? bundle.name : undefined
+    const omit = apps.includes(bundle.name)
+      ? `, or write under apps.${bundle.name}: \`omit: [${ref.kind}/${ref.name}]\``
+      : ''
+    const configure = part.setting ? ` To configure ${part.of}: \`vars: { addons: { ${part.setting} } }\`` : ''
     return {
       declared,
       path: ['metadata', 'name'],
-      cause: { kind: 'reserved-object', ref, owner: part.of, setting: part.setting, app },
+      message: `${declared.id} cannot be applied: it belongs to ${part.of}, which is part of the cluster itself`,
+      next: `Leave its file out${omit}.${configure}`,
       severity: 'error',
       // The user may have transferred it to the lab.
       async isResolved(reader) {

@@ -20,7 +20,6 @@ import {
 import { hostnameLabel, mappingAt, matches, podLabelsOf, showSelector } from '../../../kube/manifest/selectors.ts'
 import { isAwaited } from '../../../kube/manifest/status.ts'
 import type { Finding } from './finding.ts'
-import type { Cause } from './wording/causes.ts'
 
 export interface PlannedNode {
   readonly name: string
@@ -102,21 +101,32 @@ function describeNoNode(declared: Declared, nodes: readonly PlannedNode[]): Find
   ]
   const selector = selectors.map(({ value }) => showSelector(value)).join('; ')
   const labels = Object.entries(mappingAt(pod[0]?.value, 'nodeSelector')).map(([key, value]) => `${key}: "${value}"`)
-  const unmatched: Cause =
-    nodeNameField || selector.includes(hostnameLabel)
-      ? { kind: 'no-such-node', name: nodeNameField?.value, selector, nodes: nodes.map(({ name }) => name) }
-      : { kind: 'no-such-label', selector, labels }
   const [tainted] = selectNodes(
     declared.object,
     nodes.map(node => ({ ...node, taints: [], keys: stringsAt(node, 'taints.key') })),
   )
-  return {
+  const refuse = (reason: string, next: string): Finding => ({
     declared,
     path: (nodeNameField ?? selectors[0])?.path ?? [],
-    cause: tainted ? { kind: 'untolerated-taints', node: tainted.name, keys: tainted.keys } : unmatched,
+    message: `${declared.id} cannot be scheduled: ${reason}`,
+    next,
     severity: 'error',
     isResolved: async reader => selectNodes(declared.object, await readNodes(reader)).length > 0,
-  }
+  })
+  if (tainted)
+    return refuse(
+      `it does not tolerate the taints of ${tainted.name}`,
+      `Add \`tolerations: [${tainted.keys.map(key => `{ key: ${key}, operator: Exists }`).join(', ')}]\` to the pod.`,
+    )
+  if (nodeNameField || selector.includes(hostnameLabel))
+    return refuse(
+      `no node has ${nodeNameField ? `the name ${nodeNameField.value}` : selector}`,
+      `Remove this constraint, or use one of: ${nodes.map(({ name }) => name).join(', ')}.`,
+    )
+  return refuse(
+    `no node has ${selector}`,
+    `Give a worker the label in the inventory: \`vars: { kubelet: { labels: { ${labels.join(', ') || 'KEY: VALUE'} } } }\``,
+  )
 }
 
 const hostPortsOf = (workload: AnyObject) =>
@@ -140,8 +150,10 @@ function findPlacementConflicts(
         hostPortsOf(other.object).some(held => held.port === port) &&
         selectNodes(other.object, nodes).length === nodes.length,
     )
-    if (holder)
-      return [{ declared, path, cause: { kind: 'host-port-taken', holder: holder.id, port }, severity: 'error' }]
+    if (!holder) continue
+    const message = `${declared.id} cannot be scheduled: ${holder.id} already uses host port ${port} on every eligible node`
+    const next = 'Choose another port, or use a Service in place of `hostPort`.'
+    return [{ declared, path, message, next, severity: 'error' }]
   }
   const antiAffinities = fieldsAt(podFields(object), `affinity.podAntiAffinity.${required}`).filter(({ value }) => {
     const selector = fieldAt(value, ['labelSelector'])
@@ -149,8 +161,9 @@ function findPlacementConflicts(
   })
   const [reason] = [...ports, ...antiAffinities]
   if (!reason || replicasOf(object) <= nodes.length) return []
-  const cause = { kind: 'too-few-nodes', replicas: replicasOf(object), nodes: nodes.length } as const
-  return [{ declared, path: reason.path, cause, severity: 'error' }]
+  const message = `${declared.id} needs a node for each of its ${replicasOf(object)} pods, and can run on ${nodes.length}`
+  const next = `Add workers, or write \`replicas: ${nodes.length}\`.`
+  return [{ declared, path: reason.path, message, next, severity: 'error' }]
 }
 
 const isDevicePlugin = ({ object }: Declared): boolean =>
@@ -164,7 +177,8 @@ const findDeviceRequests = (declared: Declared, daemons: readonly Declared[]): r
       .map(([name]) => ({
         declared,
         path: [...path, name],
-        cause: { kind: 'device-request', resource: name },
+        message: `${declared.id} requests ${name}, which a node offers only with the device and its plugin`,
+        next: 'Remove this line, unless a worker has both.',
         severity: errorIf(!daemons.some(isDevicePlugin)),
         isResolved: async (reader: ClusterReader) =>
           (await listNodes(reader)).some(node => name in mappingAt(node, 'status.allocatable')),

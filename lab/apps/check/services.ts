@@ -21,8 +21,7 @@ import {
 } from '../../../kube/manifest/references.ts'
 import { mappingAt, matches, podLabelsOf, selects, showSelector } from '../../../kube/manifest/selectors.ts'
 import { readContainerStart } from '../read/container-start.ts'
-import type { Finding } from './finding.ts'
-import type { MeantPods } from './wording/network.ts'
+import { type Finding, plural } from './finding.ts'
 
 const networkUrl =
   /^(?:jdbc:)?(?:https?|wss?|grpc|tcp|postgres(?:ql)?|mysql|mariadb|mongodb|rediss?|amqps?|nats|mqtt)(?:\+\w+)?:\/\/(?:.*@)?([^/?]+)/
@@ -88,7 +87,8 @@ export const findEarlyHooks = (catalog: Catalog, objects: readonly Declared[]): 
         return {
           declared,
           path,
-          cause: { kind: 'early-hook', service: service.id },
+          message: `${declared.id} is a pre-install hook, so it runs before ${service.id} exists`,
+          next: 'If the hook connects to that Service, it never completes: write `helm.sh/hook: post-install`.',
           severity: 'warning',
           isResolved: async reader => (await reader.find(ref)) !== undefined,
         } satisfies Finding
@@ -146,7 +146,8 @@ export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Decla
     return {
       declared,
       path: ['spec', field],
-      cause: { kind: 'unmatched-selector', selector: shown, ...findMeant(declared, selector, workloads) },
+      message: `${declared.id} selects ${shown}, which matches no pod in its namespace`,
+      next: adviseOnSelector(declared, selector, workloads),
       severity: errorIf(ref.kind === 'Service' && isNeeded(declared, catalog, workloads)),
       missing: ['containers', ...(shown.match(/[\w./-]+/g) ?? [])],
       async isResolved(reader) {
@@ -177,20 +178,29 @@ function isNeeded({ ref }: Declared, catalog: Catalog, workloads: readonly Decla
   )
 }
 
-/** The workload that a selector without pods seems to mean. */
-function findMeant({ ref, file, bundle }: Declared, selector: Mapping, workloads: readonly Declared[]) {
+/** Names the workload that a selector without pods seems to mean. */
+function adviseOnSelector({ ref, file, bundle }: Declared, selector: Mapping, workloads: readonly Declared[]): string {
   const own = workloads.filter(workload => workload.bundle === bundle)
   const meant =
     own.find(workload => ref.name.startsWith(workload.ref.name)) ?? own.find(workload => workload.file === file)
-  return {
-    elsewhere: own.find(({ object }) => matches(selector, podLabelsOf(object))),
-    meant: meant && toMeantPods(meant, mappingAt(selector, 'matchLabels')),
-  }
+  const elsewhere = own.find(({ object }) => matches(selector, podLabelsOf(object)))
+  if (elsewhere) return `For the pods of ${elsewhere.id}, write \`namespace: ${elsewhere.ref.namespace}\`.`
+  return meant
+    ? adviseToSelect(meant, mappingAt(selector, 'matchLabels'))
+    : 'Select the labels of a pod template, or add the workload.'
 }
 
-function toMeantPods(workload: Declared, selected: Mapping): MeantPods {
-  const { [ownerLabel]: _, ...labels } = podLabelsOf(workload.object)
-  return { workload, labels, selected }
+const showLabels = (labels: Mapping): string =>
+  `{ ${Object.entries(labels)
+    .map(pair => pair.join(': '))
+    .join(', ')} }`
+
+function adviseToSelect({ id, ref, object }: Declared, selected: Mapping): string {
+  const { [ownerLabel]: _, ...labels } = podLabelsOf(object)
+  if (Object.keys(labels).length > 0) return `For the pods of ${id}, select \`${showLabels(labels)}\`.`
+  const metadata = ref.kind === 'Pod' ? 'its `metadata`' : 'the `metadata` of its pod template'
+  const added = Object.keys(selected).length > 0 ? `\`labels: ${showLabels(selected)}\`` : 'the selected ones'
+  return `${id} has no labels: add ${added} to ${metadata}.`
 }
 
 const portFields = [
@@ -231,13 +241,10 @@ function findUndeclaredPorts(
     {
       declared,
       path: wrong[0].path,
-      cause: {
-        kind: 'undeclared-ports',
-        ports: wrong.map(({ port }) => port),
-        workload: workload.id,
-        declaredPort: listDeclaredPorts([workload])[0],
-        meant: selectsWrongWorkload ? toMeantPods(sameNamed, mappingAt(object, 'spec.selector')) : undefined,
-      },
+      message: `${declared.id} targets the port${plural(wrong)} ${wrong.map(({ port }) => port).join(', ')}, which ${workload.id} does not declare`,
+      next: selectsWrongWorkload
+        ? adviseToSelect(sameNamed, mappingAt(object, 'spec.selector'))
+        : `Write \`targetPort: ${listDeclaredPorts([workload])[0] ?? 'NUMBER'}\`, or add the port to the container's \`ports\` if it listens there.`,
       severity: errorIf(areAllClosed && wrong.some(({ port }) => typeof port === 'string')),
     },
   ]
@@ -260,7 +267,8 @@ export const findBrokenRewrites = (objects: readonly Declared[]): readonly Findi
     return {
       declared,
       path: ['metadata', 'annotations', rewriteTarget],
-      cause: { kind: 'broken-rewrite', prefix },
+      message: `${declared.id} has \`rewrite-target: /\`, so a request for ${prefix}/a arrives as //a, or with nginx as /`,
+      next: `Remove the annotation. To cut off the prefix, write \`path: ${prefix}(/|$)(.*)\` and \`rewrite-target: /$2\`.`,
       severity: 'warning',
     }
   })
@@ -269,10 +277,12 @@ export const findWithheldIngresses = (objects: readonly Declared[]): readonly Fi
   objects.flatMap(declared => {
     const reason = findWithheldReason(declared.object)
     if (!reason) return []
+    const [cause, fix = 'Correct that one first'] = reason.split(/\. (.*)/s)
     return {
       declared,
       path: ['metadata', 'annotations'],
-      cause: { kind: 'withheld-ingress', reason },
+      message: `${declared.id} is not served: ${cause}`,
+      next: `${fix}.`,
       severity: 'error',
     }
   })

@@ -34,7 +34,7 @@ export const findMissingPrograms = (objects: readonly Declared[], buildOf: Build
         const [program] = relativeProgram.exec(text) ?? []
         if (!program) return []
         const at = { declared, path: container.path, place: placeOf(line) }
-        const by = { image: imageOf(container) }
+        const start = `The image ${imageOf(container)} starts ${program}`
         if (addsFiles) {
           // A script or an option may change the working directory first.
           const isDirect = starts.length === 1 && directStart.test(text) && !fieldAt(container.value, ['workingDir'])
@@ -42,13 +42,15 @@ export const findMissingPrograms = (objects: readonly Declared[], buildOf: Build
           if (!actual) return []
           return {
             ...at,
-            cause: { kind: 'program-elsewhere', program, by, actual },
+            message: `${start}, but has that file at ${actual}`,
+            next: `Start ${actual}, or change WORKDIR.`,
             severity: 'warning',
           }
         }
         return {
           ...at,
-          cause: { kind: 'no-files', program, by },
+          message: `${start}, but its Dockerfile adds no file`,
+          next: `Copy the program into it, above this line: \`COPY FILE ${program}\``,
           severity: errorIf(startsPods(declared.object)),
         }
       })

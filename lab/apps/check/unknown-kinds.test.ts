@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { objectOf, service } from '../../../kube/manifest/testing/objects.ts'
 import { lintApp, withContainer } from '../testing/checked-objects.ts'
-import { wordFinding } from './wording/findings.ts'
+import { wordFinding } from './finding.ts'
 
 const web = withContainer({
   env: [{ name: 'BROKER_URL', value: 'amqp://post:5672' }],

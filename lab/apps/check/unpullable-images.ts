@@ -1,4 +1,5 @@
 /** Finds app images that cannot be pulled. A finding is an error only if it also holds on the machine that pulls. */
+
 import { setMaxListeners } from 'node:events'
 import { readdirSync } from 'node:fs'
 import { isIP } from 'node:net'
@@ -14,6 +15,7 @@ import { cacheFolder } from '../../../engine/state/folders.ts'
 import { peekText } from '../../../engine/state/text-file.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
+import { nearestImage } from '../../../kube/images/base-images.ts'
 import { BuildCache } from '../../../kube/images/build-cache.ts'
 import { registryOf } from '../../../kube/images/build-failures.ts'
 import { normalizeImageName } from '../../../kube/images/dockerfile.ts'
@@ -25,7 +27,7 @@ import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { containerFields, podSpecOf, valuesAt } from '../../../kube/manifest/references.ts'
 import { RegistryError } from '../../../kube/registry/client.ts'
 import { inspectImage, type PullSettings } from '../../../kube/registry/inspect.ts'
-import { systemImages } from '../../../kube/systems/images.ts'
+import { repositoryOf, systemImages } from '../../../kube/systems/images.ts'
 import { systemsOf } from '../../../kube/systems/system.ts'
 import { isAirGapped, originsFrom } from '../../../kube/upstream.ts'
 import { readAccess, type UpstreamAccess } from '../../../kube/upstream-access.ts'
@@ -33,7 +35,7 @@ import { platformOf } from '../../../roles/images/role.ts'
 import { findPlatform } from '../../inventory/platform.ts'
 import { imageOf } from '../read/dockerfile.ts'
 import type { Finding } from './finding.ts'
-import { type AppImageUse, isLoaded } from './image-origins.ts'
+import { type AppImageUse, isLoaded, namesOf } from './image-origins.ts'
 
 /** Timeout for all requests together. */
 const limitSeconds = 5
@@ -125,7 +127,13 @@ function findRateLimits(
       )
     if (left >= needed || !uses[0]) return []
     const { declared, path } = uses[0]
-    return { declared, path, severity: 'warning', cause: { kind: 'few-pulls-left', uses, left, needed } }
+    return {
+      declared,
+      path,
+      severity: 'warning',
+      message: `The rate limit of ${registriesOf(uses)} has too few pulls left for ${namesOf(uses)}: ${left} of ${needed}`,
+      next: 'Set a login or a mirror in upstream.registries (docs/guides/network.md), or run the command later.',
+    }
   })
 }
 
@@ -166,7 +174,8 @@ export function findLocalhostImages(
       declared,
       path,
       unknownImage: written,
-      cause: { kind: 'no-local-registry', image: written, registry, app: declared.bundle.name },
+      message: `${written} cannot be pulled: nothing builds it, and no node has a registry at ${registry}`,
+      next: `Build it under apps.${declared.bundle.name}: \`images: { ${JSON.stringify(repositoryOf(written))}: FOLDER }\``,
       severity: 'error',
       isResolved: async reader => (await selectMissing(run, [use], reader)).length === 0,
     }
@@ -310,26 +319,61 @@ function hasBuildahMirror(): boolean {
 }
 
 function describe(result: Availability, first: AppImageUse, uses: readonly AppImageUse[], lab: LabHosts): Finding {
-  const { declared, path, place, written } = first
+  const { declared, path, place, written, reference, dockerfile } = first
   const finding = { declared, path, ...(place && { place }), severity: errorIf(result.is !== 'unknown') }
   const app = declared.bundle.name
   switch (result.is) {
     case 'unknown':
-      return { ...finding, cause: { kind: 'registry-unknown', uses, why: result.why } }
+      return {
+        ...finding,
+        message: `It is unknown whether ${namesOf(uses)} can be pulled from ${registriesOf(uses)}: ${result.why}`,
+        next: 'If a pull fails, see docs/guides/network.md.',
+      }
     case 'unreachable':
-      return { ...finding, cause: { kind: 'registry-unreachable', uses, why: result.why, app } }
+      return {
+        ...finding,
+        message: `${namesOf(uses)} cannot be pulled: this machine does not reach ${registriesOf(uses)} (${result.why})`,
+        next: ['Connect to the internet, or work offline:', ...listAlternatives(uses, app)].join('\n- '),
+      }
     case 'foreign':
       return {
         ...finding,
         // Docker Desktop emulates other architectures.
         severity: errorIf(lab.provider !== 'docker'),
-        cause: { kind: 'other-architecture', image: written, architectures: result.architectures },
+        message: `The image ${written} exists only for ${result.architectures.join(', ')}`,
+        next: 'Use another image, or hosts of that architecture.',
       }
-    default:
+    default: {
+      const isPrivate = result.is === 'private'
+      const build = `, or build it under apps.${app}: \`images: { ${repositoryOf(written)}: FOLDER }\``
       return {
         ...finding,
         unknownImage: written,
-        cause: { kind: 'no-such-image', use: first, app, isPrivate: result.is === 'private' },
+        message: `${registryOf(reference)} has no ${isPrivate ? 'public ' : ''}image ${written}`,
+        next: `Correct its name or tag${isPrivate ? ', add `imagePullSecrets`' : ''}${dockerfile ? '.' : build}`,
       }
+    }
   }
+}
+
+const registriesOf = (uses: readonly AppImageUse[]): string =>
+  [...new Set(uses.map(use => registryOf(use.reference)))].join(', ')
+
+/** What works without a registry: the mirror's base images in Dockerfiles, and archives in pods. */
+function listAlternatives(uses: readonly AppImageUse[], app: string): readonly string[] {
+  const [bases, podImages] = [uses.filter(use => use.dockerfile), uses.filter(use => !use.dockerfile)]
+  const baseAdvice = [...indexBy(bases, use => [nearestImage(use.reference)])].map(([nearest, groupUses]) =>
+    nearest
+      ? `write \`FROM ${nearest}\`, the closest mirrored image, at ` +
+        [...new Set(groupUses.map(({ place }) => place))].join(', ')
+      : `the mirror has nothing like ${namesOf(groupUses)}: start \`FROM debian:13\` and install what you need`,
+  )
+  const others = [...indexBy(podImages, use => [nearestImage(use.reference)])].map(([nearest, groupUses]) => {
+    const key = repositoryOf(groupUses[0]?.written ?? '')
+    return nearest
+      ? `build ${namesOf(groupUses)} \`FROM ${nearest}\`, the closest mirrored image, under apps.${app}: ` +
+          `\`images: { ${key}: FOLDER }\``
+      : `take ${namesOf(groupUses)} from \`docker save\`, under apps.${app}: \`images: { ${key}: { archive: FILE } }\``
+  })
+  return [...baseAdvice, ...others]
 }

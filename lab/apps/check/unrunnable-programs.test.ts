@@ -4,8 +4,8 @@ import { expect, test } from 'vitest'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { Catalog } from '../../../kube/manifest/catalog.ts'
 import { deployment, documentsOf } from '../../../kube/manifest/testing/objects.ts'
+import { wordFinding } from './finding.ts'
 import { findProgramProblems } from './unrunnable-programs.ts'
-import { wordFinding } from './wording/findings.ts'
 
 /** The context has `tally` and `lib/tally` with the mode 644, and `good` with 755. Returns severities and texts. */
 function inspect(dockerfile: string, container: object = {}, { generated = '', ignored = '', replicas = 1 } = {}) {

@@ -2,7 +2,8 @@
 
 import { lstatSync } from 'node:fs'
 import { basename, dirname, isAbsolute, join, relative, resolve } from 'node:path'
-import { errorIf } from '../../../engine/errors.ts'
+import { errorIf, type Problem, type Severity } from '../../../engine/errors.ts'
+import { quote } from '../../../engine/shell/quote.ts'
 import { listContext } from '../../../kube/images/context-files.ts'
 import { type Instruction, isWithin, readAssignments, type Stage, splitCopy } from '../../../kube/images/dockerfile.ts'
 import type { Declared } from '../../../kube/manifest/catalog.ts'
@@ -13,7 +14,6 @@ import { type BuildOf, type Dockerfile, imageOf, readDockerfileOf } from '../rea
 import type { Finding } from './finding.ts'
 import { startsPods } from './scheduling.ts'
 import { findMissingPrograms } from './uncopied-programs.ts'
-import type { Start } from './wording/images.ts'
 
 export function findProgramProblems(objects: readonly Declared[], buildOf: BuildOf): readonly Finding[] {
   const inspected = new Set<string>()
@@ -181,21 +181,33 @@ const hasLink = (path: string, top: string): boolean =>
   path.length > top.length &&
   (lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() || hasLink(dirname(path), top))
 
-type Verdict = Pick<Finding, 'cause' | 'severity' | 'place'>
+type Verdict = Problem & { readonly severity: Severity }
 
-function describeCopied(start: Start, { is, source, line }: Copied, { build, placeOf }: Dockerfile): Verdict {
-  const facts = { ...start, source: showPath(source), copiedAt: placeOf(line) }
-  // A command of `prebuild` may change the mode.
-  if (is === 'file') return { cause: { kind: 'not-executable', ...facts }, severity: errorIf(!build.generated) }
+/** `start` is the first clause of the message, such as `The build runs ./mvnw`. */
+function describeCopied(start: string, { is, source, line }: Copied, { build, placeOf }: Dockerfile): Verdict {
+  const shown = showPath(source)
+  if (is === 'file')
+    return {
+      message: `${start}, but ${shown} is not executable`,
+      next: `Run \`chmod +x ${quote(shown)}\`, or write \`COPY --chmod=755\` at ${placeOf(line)}.`,
+      // A command of `prebuild` may change the mode.
+      severity: errorIf(!build.generated),
+    }
   const holdsDockerfile = source === dirname(build.dockerfile) && source !== build.folder
-  return { cause: { kind: 'program-is-folder', ...facts, holdsDockerfile }, severity: 'error' }
+  return {
+    message: `${start}, which is a folder: ${placeOf(line)} copies ${shown}`,
+    next: holdsDockerfile
+      ? `Make ${shown} the image's \`context\` under \`images:\`, and build the program into that folder.`
+      : 'Copy the program in place of the folder, or start the program in it.',
+    severity: 'error',
+  }
 }
 
 const hasOwnShell = ({ layers }: Image): boolean => layers.some(({ instruction }) => instruction.name === 'SHELL')
 
 /** A copied file or folder that a `RUN` or a container starts. */
 interface Started extends Copied {
-  readonly start: Start
+  readonly program: string
   /** Undefined for the container's own command. */
   readonly place: string | undefined
   /** That of its stage. */
@@ -212,14 +224,14 @@ const listRun = (dockerfile: Dockerfile, aspect: Aspect): readonly Started[] =>
       const image = imageBefore(dockerfile, stage, aspect, index)
       const found = hasOwnShell(image) ? 'possible' : lookUp(image, resolve(image.workdir, program))
       if (typeof found === 'string') return []
-      return { ...found, start: { program, by: 'build' }, place: dockerfile.placeOf(line), platform: stage.platform }
+      return { ...found, program, place: dockerfile.placeOf(line), platform: stage.platform }
     }),
   )
 
 /** `RUN ./mvnw package`, after a commit from Windows. */
 const checkRuns = (dockerfile: Dockerfile): readonly Verdict[] =>
-  listRun(dockerfile, 'mode').map(({ start, place = '', ...copied }) => ({
-    ...describeCopied(start, copied, dockerfile),
+  listRun(dockerfile, 'mode').map(({ program, place = '', ...copied }) => ({
+    ...describeCopied(`The build runs ${program}`, copied, dockerfile),
     place,
   }))
 
@@ -228,7 +240,7 @@ export function listStartedFiles(container: Field, dockerfile: Dockerfile): read
   const found = lookUpStart(container, dockerfile, 'content')
   const own = found?.copied && {
     ...found.copied,
-    start: found.start,
+    program: found.program,
     place: found.place,
     platform: dockerfile.platform,
   }
@@ -260,18 +272,18 @@ function lookUpStart(container: Field, dockerfile: Dockerfile, aspect: Aspect) {
   const results = paths.map(path => lookUp(image, path))
   if (!program || results.length === 0 || results.includes('possible')) return undefined
   const line = start.instruction?.line
-  const started: Start = { program, by: line ? { image: imageOf(container) } : 'container' }
   const copied = results.find(result => typeof result !== 'string')
-  return { image, start: started, copied, place: line ? dockerfile.placeOf(line) : undefined }
+  return { image, program, copied, place: line ? dockerfile.placeOf(line) : undefined }
 }
 
 function checkContainer(declared: Declared, container: Field, dockerfile: Dockerfile): readonly Finding[] {
   const found = lookUpStart(container, dockerfile, 'mode')
   if (!found) return []
-  const { image, start, copied, place } = found
+  const { image, program, copied, place } = found
+  const start = `${place ? `The image ${imageOf(container)}` : declared.id} starts ${program}`
   // A folder does not hide a program of its name that the base image has later in its PATH.
-  const mayBeInBase = copied?.is === 'folder' && !start.program.includes('/') && image.base !== 'scratch'
-  const verdict = copied ? describeCopied(start, copied, dockerfile) : describeAbsent(start, image)
+  const mayBeInBase = copied?.is === 'folder' && !program.includes('/') && image.base !== 'scratch'
+  const verdict = copied ? describeCopied(start, copied, dockerfile) : describeAbsent(start, program, image)
   if (!verdict) return []
   const field = stringsAt(container.value, 'command').length > 0 ? 'command' : 'args'
   return [
@@ -303,8 +315,7 @@ function listCandidates(program: string, { value }: Field, image: Image): readon
 }
 
 /** Only an image `FROM scratch` is certain to lack a program. Another gets advice if it has that file elsewhere. */
-function describeAbsent(start: Start, { dockerfile, base = '', layers }: Image): Verdict | undefined {
-  const { program } = start
+function describeAbsent(start: string, program: string, { dockerfile, base = '', layers }: Image): Verdict | undefined {
   const isEmpty = base === 'scratch'
   // A package of that name may have installed the program.
   const isNamed = ({ instruction: { name, text } }: Layer) => name === 'RUN' && text.includes(` ${basename(program)}`)
@@ -322,14 +333,19 @@ function describeAbsent(start: Start, { dockerfile, base = '', layers }: Image):
       /[/.]"?\]?$/.test(layer.instruction.text) || defaultPath.includes(target) || target === layer.workdir
     const actual = isFolder ? join(target, basename(source)) : target
     const copiedAt = dockerfile.placeOf(layer.instruction.line)
+    const verb = basename(actual) === basename(source) ? 'copies' : 'renames'
     return {
-      cause: { kind: 'program-copied-elsewhere', ...start, source, copiedAt, actual },
+      message: `${start}, but ${copiedAt} ${verb} ${source} to ${actual}`,
+      next: `Start ${actual}, or copy it to ${program.includes('/') ? program : `/usr/local/bin/${program}`}.`,
       severity: errorIf(isEmpty),
     }
   }
   if (!isEmpty) return undefined
   return {
-    cause: { kind: 'not-in-scratch', ...start, dockerfile: showPath(dockerfile.build.dockerfile) },
+    message: `${start}, which is not in the image: ${showPath(dockerfile.build.dockerfile)} begins \`FROM scratch\`, and does not copy it`,
+    next: /(^|\/)(ba)?sh$/.test(program)
+      ? 'Start the program without a shell, as in `CMD ["/server"]`, or use a base image such as debian:13-slim.'
+      : 'Start a program that the Dockerfile copies, or copy this one.',
     severity: 'error',
   }
 }

@@ -3,7 +3,7 @@
  * its variables. None quotes more of a value than its host.
  */
 
-import { errorIf } from '../../../engine/errors.ts'
+import type { Problem } from '../../../engine/errors.ts'
 import { normalizeImageName } from '../../../kube/images/dockerfile.ts'
 import { type Catalog, type Declared, indexBy } from '../../../kube/manifest/catalog.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
@@ -22,7 +22,6 @@ import type { Finding } from './finding.ts'
 import { isInNetworks } from './old-addresses.ts'
 import { startsPods } from './scheduling.ts'
 import { type Address, browserVariable, listVariables, readAddress } from './services.ts'
-import type { Reach } from './wording/network.ts'
 
 /** A container, with the context needed to check its variables. */
 interface Scope {
@@ -36,7 +35,7 @@ interface Scope {
 }
 
 /** Findings with the same `key`, such as a value of a shared ConfigMap, are merged. */
-type VariableFinding = Omit<Finding, 'severity'> & { readonly key: string; readonly isFatal?: true }
+type VariableFinding = Omit<Finding, 'severity'> & Pick<Problem, 'severity'> & { readonly key: string }
 
 export function findVariableProblems(
   catalog: Catalog,
@@ -57,7 +56,7 @@ export function findVariableProblems(
           findUnreachableAddresses,
           findMountedAddresses,
           findBrowserAddresses,
-        ].flatMap(find => [...find(scope)].map(found => ({ ...found, severity: errorIf(found.isFatal === true) })))
+        ].flatMap(find => [...find(scope)].map(found => ({ severity: 'warning' as const, ...found })))
       }),
     )
   return [...indexBy(problems, ({ key }) => [key]).values()].flatMap(group => {
@@ -100,7 +99,8 @@ function* findForwardReferences(scope: Scope): Iterable<VariableFinding> {
     key: `${declared.id} ${container.path}`,
     declared,
     path: [...first.path, 'value'],
-    cause: { kind: 'forward-reference', later, variables: early.map(({ variable }) => variable) },
+    message: `${declared.id} has the unexpanded text ${later.map(name => `$(${name})`).join(', ')} in ${early.map(({ variable }) => variable).join(', ')}: Kubernetes replaces only variables that are defined earlier`,
+    next: `Move ${later.join(', ')} above ${first.variable}.`,
   }
 }
 
@@ -128,8 +128,9 @@ function* findServiceLinks({ catalog, declared, container, variables }: Scope): 
     key: `${declared.id} ${variable}`,
     declared,
     path: [...container.path, 'image'],
-    cause: { kind: 'service-link', variable, service: service.id, image: imageOf(container) },
-    isFatal: true,
+    message: `${declared.id} gets ${variable} from ${service.id}, and ${imageOf(container)} exits if that is set`,
+    next: "Write `enableServiceLinks: false` in the pod's `spec`.",
+    severity: 'error',
   }
 }
 
@@ -141,12 +142,14 @@ const placeholder = /^<.+>$|^(your|replace|change)[-_]?(me\b|.*(ip|host|address|
 const isInServiceRange = (host: string, { serviceSubnet, outsideNetworks }: Scope): boolean =>
   isInNetworks(host, [serviceSubnet]) && !isInNetworks(host, outsideNetworks)
 
-/** For a host that nothing in the lab reaches. */
-function findForeignReach(host: string): Reach | undefined {
-  if (minikubeHost.test(host)) return 'minikube'
-  if (dockerHost.test(host)) return 'Docker Desktop'
-  return placeholder.test(host) ? 'placeholder' : undefined
+/** Says why nothing in the lab reaches a host. */
+function findForeignReach(host: string): string | undefined {
+  if (minikubeHost.test(host)) return 'which is an address of minikube'
+  if (dockerHost.test(host)) return 'which is a name that only Docker Desktop resolves'
+  return placeholder.test(host) ? 'which is a placeholder' : undefined
 }
+
+const foreignHostAdvice = "Write a Service's name if pods use it, or else the address that `up` prints."
 
 /** Addresses that the pod itself cannot reach. Names of Services are looked up with the other references. */
 function* findUnreachableAddresses(scope: Scope): Iterable<VariableFinding> {
@@ -160,14 +163,16 @@ function* findUnreachableAddresses(scope: Scope): Iterable<VariableFinding> {
     if (reach && !stringsAt(podSpecOf(declared.object), 'hostAliases.hostnames').includes(host))
       yield {
         ...finding,
-        cause: { kind: 'unreachable-host', host, variable, reach },
+        message: `${declared.id} has ${host} in ${variable}, ${reach}`,
+        next: foreignHostAdvice,
       }
     const api = apiServiceAddress(scope.serviceSubnet)
     if (!isInServiceRange(host, scope) || [api, dnsServiceAddress(scope.serviceSubnet)].includes(host)) continue
     if (catalog.ofKind('Service').some(({ object }) => fieldAt(object, ['spec', 'clusterIP']) === host)) continue
     yield {
       ...finding,
-      cause: { kind: 'unused-cluster-ip', host, variable },
+      message: `${declared.id} has ${host} in ${variable}, which is in the Service range, but no Service declares that clusterIP`,
+      next: `Write the Service's name. For a machine outside the lab: \`vars: { service-network: { except: [${host}] } }\``,
       // The address of the Service `kubernetes` shows whether the cluster uses a different Service range.
       isResolved: async reader =>
         (await reader.list({ apiVersion: 'v1', kind: 'Service' })).some(({ metadata: { namespace, name }, spec }) => {
@@ -200,7 +205,8 @@ function* findMountedAddresses({ catalog, declared }: Scope): Iterable<VariableF
           address: host,
           declared: configMap,
           path: ['data', key],
-          cause: { kind: 'unreachable-host', host, variable: key, reach },
+          message: `${configMap.id} has ${host} in ${key}, ${reach}`,
+          next: foreignHostAdvice,
         }
     }
   }
@@ -239,27 +245,20 @@ function* findBrowserAddresses(scope: Scope): Iterable<VariableFinding> {
       declared,
       path,
       ...(place && { place }),
-      cause: {
-        kind: 'browser-address',
-        variable,
-        host,
-        port,
-        reach,
-        isShared,
-        isRead,
-        meant: findIntendedPort(address, scope),
-      },
+      message: `${variable} of ${declared.id} ${isShared ? 'may send' : 'sends'} the browser to ${host}${port ? `:${port}` : ''}, ${reach}`,
+      next:
+        adviseOnBrowser(address, scope) + (isRead ? '' : ' A built bundle ignores `env`: set it as a build argument.'),
     }
   }
 }
 
-/** Undefined if the browser may reach the address. */
-function findReachBeyondBrowser(address: Address, scope: Scope): Reach | undefined {
+/** Says why the browser cannot reach the address. Undefined if it may. */
+function findReachBeyondBrowser(address: Address, scope: Scope): string | undefined {
   const { host, service } = address
   const ingressHosts = scope.catalog.ofKind('Ingress').flatMap(({ object }) => stringsAt(object, 'spec.rules.host'))
   if (ingressHosts.includes(host)) return undefined
-  if (host === 'localhost') return findIntendedService(address, scope) && 'browser'
-  return findForeignReach(host) ?? (service || isInServiceRange(host, scope) ? 'pods' : undefined)
+  if (host === 'localhost') return findIntendedService(address, scope) && "which is the browser's own machine"
+  return findForeignReach(host) ?? (service || isInServiceRange(host, scope) ? 'which only pods can reach' : undefined)
 }
 
 /** The Service of this name, or else another workload's Service with this port. */
@@ -272,9 +271,14 @@ function findIntendedService({ service, port }: Address, { catalog, declared }: 
   return (service && catalog.find(service)) ?? others.find(hasPort)
 }
 
-function findIntendedPort(address: Address, scope: Scope) {
+function adviseOnBrowser(address: Address, scope: Scope): string {
   const service = findIntendedService(address, scope)
   const ports = valuesAt(service?.object, 'spec.ports.port').map(Number)
   const port = ports.find(each => each === Number(address.port)) ?? ports[0]
-  return service && port ? { service: service.ref, port } : undefined
+  if (!service || !port) return 'Write a path such as /api that an Ingress routes, or the address that `up` prints.'
+  const isLocal = address.host === 'localhost'
+  // Ports below 1024 need root.
+  const local = isLocal ? address.port : port < 1024 ? 8000 + port : port
+  const forward = `\`andamio forward ${local}:${service.ref.namespace}/${service.ref.name}:${port}\``
+  return `${isLocal ? 'Run' : `Write localhost:${local} and run`} ${forward}, or write a path such as /api that an Ingress routes.`
 }

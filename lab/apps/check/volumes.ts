@@ -15,7 +15,7 @@ import {
   stringsAt,
   valuesAt,
 } from '../../../kube/manifest/references.ts'
-import { matches, showSelector } from '../../../kube/manifest/selectors.ts'
+import { hostnameLabel, matches, showSelector } from '../../../kube/manifest/selectors.ts'
 import { capacityOf, satisfies } from '../read/storage-kinds.ts'
 import type { Finding } from './finding.ts'
 import { findCreators } from './missing-references.ts'
@@ -61,6 +61,9 @@ export function findVolumeProblems(
     startsPods(user.object) &&
     !['storageclasses', '*'].some(name => findCreators(catalog).has(name))
 
+  // `up` keeps the other pods of an app on the node that has their files.
+  const mayMove = (user: Declared): boolean => !isApp(user) || hasOwnPlacement(user.object)
+
   /** Binds the claim, or each replica's claim, to the smallest volume that fits. */
   function bind(declared: Declared, claim: Field): readonly Finding[] {
     const isTemplate = claim.path.length > 0
@@ -75,24 +78,24 @@ export function findVolumeProblems(
       }
       free.delete(volume)
       if (user)
-        findings.push(...findAffinityProblems(volume, user, nodes), ...findCloudDisk(catalog, volume, ['spec'], user))
+        findings.push(
+          ...findAffinityProblems(volume, user, nodes, mayMove(user)),
+          ...findCloudDisk(catalog, volume, ['spec'], user),
+        )
     }
     return findings
   }
 
-  // `up` keeps the other pods of an app on the node that has their files.
-  const isSolved = ({ cause, subject }: Finding): boolean =>
-    cause.kind === 'unpinned-host-path' && subject !== undefined && isApp(subject) && !hasOwnPlacement(subject.object)
-
-  const found = objects.flatMap(declared => [
+  return objects.flatMap(declared => [
     ...claimFields(declared.object).flatMap(claim => bind(declared, claim)),
-    ...listDataFolders(declared.object).flatMap(({ path }) => findUnpinnedHostPath(declared, path, declared, nodes)),
+    ...(mayMove(declared) ? listDataFolders(declared.object) : []).flatMap(({ path }) =>
+      findUnpinnedHostPath(declared, path, declared, nodes),
+    ),
     ...findHomeFolders(declared),
     ...fieldsAt(podFields(declared.object), 'volumes').flatMap(({ path }) =>
       findCloudDisk(catalog, declared, path, declared),
     ),
   ])
-  return found.filter(finding => !isSolved(finding))
 }
 
 function findUnbound(
@@ -116,7 +119,8 @@ function findUnbound(
     {
       declared,
       path: [...path, 'spec', volumeName ? 'volumeName' : 'storageClassName'],
-      cause: { kind: 'unbound-claim', className, volumeName, needs, hasVolumes },
+      message: `${declared.id} stays Pending: no PersistentVolume or provisioner offers ${hasVolumes ? needs : 'anything'} in the storage class "${className ?? ''}"${volumeName ? ` as ${volumeName}` : ''}`,
+      next: `Add a volume that fits, or write \`storageClassName: ${needs.includes('Many') ? 'nfs' : 'local'}\` in place of this line.`,
       severity: 'warning',
       async isResolved(reader) {
         const hasClass =
@@ -128,10 +132,15 @@ function findUnbound(
   ]
 }
 
-function findAffinityProblems(volume: Declared, user: Declared, nodes: readonly PlannedNode[]): readonly Finding[] {
+function findAffinityProblems(
+  volume: Declared,
+  user: Declared,
+  nodes: readonly PlannedNode[],
+  mayMove: boolean,
+): readonly Finding[] {
   const terms = valuesAt(volume.object, 'spec.nodeAffinity.required.nodeSelectorTerms')
   if (terms.length === 0)
-    return fieldAt(volume.object, ['spec', 'hostPath'])
+    return mayMove && fieldAt(volume.object, ['spec', 'hostPath'])
       ? findUnpinnedHostPath(volume, ['spec', 'hostPath'], user, nodes)
       : []
   const isReachable = (among: readonly PlannedNode[]) =>
@@ -143,12 +152,8 @@ function findAffinityProblems(volume: Declared, user: Declared, nodes: readonly 
       declared: volume,
       path: ['spec', 'nodeAffinity'],
       subject: user,
-      cause: {
-        kind: 'volume-on-no-node',
-        volume: volume.id,
-        selector: terms.map(showSelector).join('; '),
-        node: node.name,
-      },
+      message: `${user.id} cannot be scheduled: its ${volume.id} needs a node with ${terms.map(showSelector).join('; ')}`,
+      next: `Write \`{ key: ${hostnameLabel}, operator: In, values: [${node.name}] }\`, and create the folder on that host.`,
       severity: errorIf(startsPods(user.object)),
       isResolved: async reader => isReachable(await readNodes(reader)),
     },
@@ -175,7 +180,11 @@ function findCloudDisk(catalog: Catalog, declared: Declared, path: FieldPath, us
       declared,
       path: [...path, type],
       subject: user,
-      cause: { kind: 'missing-driver', driver: driver ?? type, isOfCloud, isInline: declared === user },
+      message: `${user.id} cannot start: it uses a ${isOfCloud ? 'cloud' : 'CSI'} volume (${driver ?? type}), and the lab has no driver for it`,
+      next:
+        declared === user
+          ? `Mount ${isOfCloud ? 'a PersistentVolumeClaim in its place' : 'a Secret, ConfigMap or PersistentVolumeClaim in its place, or add the driver as an app'}.`
+          : 'Remove this PersistentVolume, and any `volumeName` or empty `storageClassName` of its claim: the lab then provisions a volume.',
       severity: errorIf(startsPods(user.object) && isMounted),
       async isResolved(reader) {
         const list = (kind: string) => reader.list({ apiVersion: 'storage.k8s.io/v1', kind })
@@ -205,7 +214,8 @@ const findHomeFolders = (declared: Declared): readonly Finding[] =>
     .map(({ value, path }) => ({
       declared,
       path,
-      cause: { kind: 'home-folder', folder: String(fieldAt(value, ['path'])) },
+      message: `${declared.id} mounts ${fieldAt(value, ['path'])} from its node, which does not have the files of your machine`,
+      next: 'Put them into the image or a ConfigMap. If the folder may start empty, write `type: DirectoryOrCreate`.',
       severity: 'warning',
     }))
 
@@ -228,14 +238,15 @@ function findUnpinnedHostPath(
   user: Declared,
   nodes: readonly PlannedNode[],
 ): readonly Finding[] {
-  const eligible = selectNodes(user.object, nodes)
+  const eligible = selectNodes(user.object, nodes).map(({ name }) => name)
   if (eligible.length < 2 || user.ref.kind === 'DaemonSet') return []
   return [
     {
       declared,
       path,
       subject: user,
-      cause: { kind: 'unpinned-host-path', nodes: eligible.map(({ name }) => name) },
+      message: `${user.id} keeps data in a hostPath and can run on ${eligible.length} nodes: a pod that moves finds an empty folder`,
+      next: `Add \`nodeSelector: { ${hostnameLabel}: NODE }\` to the pod, with the node that has its data, or for a new app any of: ${eligible.join(', ')}.`,
       severity: 'warning',
     },
   ]

@@ -6,8 +6,13 @@ import type { AnyObject } from '../../../kube/api/objects.ts'
 import { podSpecOf } from '../../../kube/manifest/references.ts'
 import { isLabel, mapStrings, replaceTexts } from '../../../kube/manifest/replacements.ts'
 import { mappingAt, podLabelsOf, selects } from '../../../kube/manifest/selectors.ts'
-import { chooseKeys, findConflicts, formatReplacement, listAddressUses, toWarning } from '../check/old-addresses.ts'
-import { wordWarning } from '../check/wording/warnings.ts'
+import {
+  chooseKeys,
+  describeConflict,
+  findConflicts,
+  formatReplacement,
+  listAddressUses,
+} from '../check/old-addresses.ts'
 import type { Proposal } from '../read/build-candidates.ts'
 import { readDockerfileOf, toBuild } from '../read/dockerfile.ts'
 import { formatPath, formatScalar, formatSection } from '../read/entry-yaml.ts'
@@ -41,7 +46,7 @@ export function formatReplacements(
   const keys = candidates.filter(({ text }) => !unmatchedKeys.includes(text))
   for (const conflict of findConflicts(uses, targetsOf(keys)))
     warnings.push(
-      guess({ kind: 'address-with-two-uses', subject: conflict.use.text, detail: wordWarning(toWarning(conflict)) }),
+      guess({ kind: 'address-with-two-uses', subject: conflict.use.text, detail: describeConflict(conflict) }),
     )
   const entries = keys.flatMap(address => [
     formatReplacement(address),

@@ -2,7 +2,6 @@ import { join, relative } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import type { AppEntry } from '../../../engine/inventory/app-entry.ts'
 import type { SystemView } from '../../../kube/systems/system.ts'
-import { wordWarning } from '../check/wording/warnings.ts'
 import { emptyImage, type Files, manifest, pod, writeProject } from '../testing/project.ts'
 import { type App, readApps } from './app.ts'
 
@@ -14,7 +13,7 @@ async function read(files: Files, entry: AppEntry = { folder: '.' }) {
   const short = (path: string) => relative(root, path) || '.'
   return {
     ...app,
-    warnings: app.warnings.map(wordWarning),
+    warnings: app.warnings,
     objects: documents.map(({ object }) => object),
     builds: Object.entries(builds).map(([key, build]) =>
       'archive' in build ? key : `${key} ${short(build.dockerfile)} ${short(build.folder)}`,
@@ -156,7 +155,7 @@ describe('images', () => {
       'image-folder',
       'app-invalid',
     ])
-    expect([...unbuilt.values()].map(wordWarning).join()).toContain('nothing builds lost')
+    expect([...unbuilt.values()].map(({ warning }) => warning).join()).toContain('nothing builds lost')
   })
 
   test('only files that reach the cluster are watched', async () => {

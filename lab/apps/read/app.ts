@@ -181,7 +181,7 @@ async function readApp(
     findings.mistakes.push(...mistakes)
     findings.notes.unshift(`${counted(all.length, 'object')} from ${from.join(', ')}`)
     for (const { place, message, isWarning } of notes)
-      if (isWarning) findings.warnings.push({ kind: 'manifest-note', place, message })
+      if (isWarning) findings.warnings.push(`${place}: ${message}`)
       else findings.notes.push(`${place}: ${message}`)
     const { kept, omitted } = omitObjects(all, entry, findings)
     const supplied = await addSecretsAndConfigMaps(kept, entry, resolverIn(base), findings)

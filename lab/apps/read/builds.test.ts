@@ -7,7 +7,6 @@ import { useEmptyCache } from '../../../kube/manifest/read/testing/folder.ts'
 import { imagesOfSystem } from '../../../kube/systems/images.ts'
 import type { SystemView, UsedSystem } from '../../../kube/systems/system.ts'
 import { checkBuildSettings } from '../check/build-settings.ts'
-import { wordWarning } from '../check/wording/warnings.ts'
 import { emptyImage, type Files, manifest, pod, writeProject } from '../testing/project.ts'
 import { type App, readApps } from './app.ts'
 
@@ -15,7 +14,7 @@ async function read(project: Files | string, entry: AppEntry = {}) {
   const root = typeof project === 'string' ? project : writeProject(project)
   const lab = { apps: { shop: { folder: '.', ...entry } }, file: join(root, 'lab.yaml'), groups: new Map() }
   const [app] = (await readApps(lab)) as [App]
-  const warnings = [...app.warnings, ...checkBuildSettings(app), ...app.unbuilt.values()].map(wordWarning)
+  const warnings = [...app.warnings, ...checkBuildSettings(app), ...app.unbuilt.values().map(({ warning }) => warning)]
   return { ...app, warnings, use: app.system.use({}, {} as SystemView) ?? {} }
 }
 

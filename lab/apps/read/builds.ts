@@ -17,7 +17,6 @@ import { type ParsedObject, showPath, toParseFailure } from '../../../kube/manif
 import { cacheFile, type Progress } from '../../../kube/manifest/read/renderers.ts'
 import { containerFields } from '../../../kube/manifest/references.ts'
 import { type Container, containersIn, imageUsesIn, keyFor, repositoryOf } from '../../../kube/systems/images.ts'
-import type { SignOfOwnImage, Warning } from '../warnings.ts'
 import { accountOf, byLikelihood, groupByKey, type Proposal, proposeBuilds } from './build-candidates.ts'
 import { toBuild } from './dockerfile.ts'
 import {
@@ -81,12 +80,9 @@ export async function planBuilds(
           saved.tags.length > 0 &&
           !saved.tags.some(tag => basename(repositoryOf(tag)) === basename(repositoryOf(key)))
         )
-          findings.warnings.push({
-            kind: 'archive-of-other-name',
-            archive: showPath(image.archive),
-            tags: saved.tags,
-            key,
-          })
+          findings.warnings.push(
+            `${showPath(image.archive)} holds ${saved.tags.join(', ')}, which will run as ${key}. Save the image under that name`,
+          )
         findings.notes.push(`loads ${key} from ${showPath(image.archive)}`)
         continue
       }
@@ -110,8 +106,12 @@ export async function planBuilds(
   if (unused && keys.length === 0 && !app.entry.pull && !hasWarned && !lacksImage) {
     const own = uses.find(({ image }) => !isWellKnown(image))
     const build = { context: dirname(unused.path), dockerfile: unused.path }
-    const candidate = own && { image: own.image, fix: formatImage(repositoryOf(own.image), build, app.base) }
-    findings.warnings.push({ kind: 'unused-dockerfile', dockerfile: showPath(unused.path), candidate })
+    const advice = own
+      ? `If it builds ${own.image}, add images: { ${formatImage(repositoryOf(own.image), build, app.base)} }. To pull all images,`
+      : "Check that these are the app's manifests; if so,"
+    findings.warnings.push(
+      `nothing is built, although the project has ${showPath(unused.path)}. ${advice} add pull: []`,
+    )
   }
   return builds
 }
@@ -127,7 +127,7 @@ export function checkBuild(
   key: string,
   build: ImageBuild,
   advise?: (source: string) => string | undefined,
-): readonly Warning[] {
+): readonly string[] {
   const { folder, dockerfile } = build
   const alternativeAdvice = `set another \`context\` for ${key} under \`images:\`, or list the image under \`pull:\` instead. If the app does not need its pods, take their files out of \`manifests:\`.`
   const invalid = (
@@ -156,14 +156,15 @@ export function checkBuild(
     .filter(({ sources }) => sources.length > 0)
     .filter(({ sources }) => !sources.some(source => hasSource(folder, source) || isGenerated(build, source)))
     .map(
-      ({ sources, line }): Warning => ({ kind: 'unmatched-copy', place: at(line), context: showPath(folder), sources }),
+      ({ sources, line }) =>
+        `${at(line)}: nothing in ${showPath(folder)} matches ${sources.join(', ')}, so the build may fail. ${adviseBuildTool(sources.join(' ')) ?? 'Create such a file, or remove the line'}`,
     )
   // Docker builds without such a file too, so a project that works may rely on that.
   const ignoreFiles = listIgnoreFiles(folder, dockerfile)
   const [misnamed] = ignoreFiles.some(existsSync)
     ? []
     : ignoreFiles.flatMap(file => findMisnamed(dirname(file), [basename(file)]) ?? [])
-  return misnamed ? [...unmatched, { kind: 'misnamed-file', ...misnamed }] : unmatched
+  return misnamed ? [...unmatched, `${misnamed.message}. ${misnamed.next}`] : unmatched
 }
 
 /** The existing path that differs from this one at most in its capitals. */
@@ -189,7 +190,7 @@ const outputs = [
   [/(^|\/)(dist|build)(\/|$)/, "the project's build, such as npm run build,"],
 ] as const
 
-export function adviseBuildTool(source: string): string | undefined {
+function adviseBuildTool(source: string): string | undefined {
   const tool = outputs.find(([output]) => output.test(source))?.[1]
   return tool && `Run ${tool} first or name it under \`prebuild:\``
 }
@@ -228,7 +229,10 @@ function chooseDockerfile(key: string, files: readonly FoundDockerfile[], findin
 function checkUse(key: string, keys: readonly string[], containers: readonly Container[], findings: Findings): void {
   const images = [...new Set(containers.map(({ image }) => image))]
   const replaced = images.filter(image => keyFor(image, [key]) && keyFor(image, keys) === key)
-  if (replaced.length > 1) findings.warnings.push({ kind: 'merged-tags', images: replaced })
+  if (replaced.length > 1)
+    findings.warnings.push(
+      `${replaced.join(' and ')} all become the same built image. If they should differ, give each tag its own entry under images`,
+    )
   if (replaced.length === 0) findings.notes.push(`no manifest has the image ${key}`)
 }
 
@@ -239,7 +243,7 @@ function findDroppedOptions(
   { base }: AppSource,
   builds: Readonly<Record<string, AppImage>>,
   proposals: Proposals,
-): readonly Warning[] {
+): readonly string[] {
   return [...proposals].flatMap(([image, candidates]) => {
     const key = keyFor(image, Object.keys(builds)) ?? ''
     const build = builds[key]
@@ -249,7 +253,7 @@ function findDroppedOptions(
     const isShared = [...proposals.keys()].some(other => other !== image && keyFor(other, Object.keys(builds)) === key)
     const fix = formatImage(isShared ? image : key, { ...proposal, context: build.folder }, base)
     const { declaredIn, target, args = {} } = proposal
-    return { kind: 'dropped-build-options', place: showPath(declaredIn), image, target, args: Object.keys(args), fix }
+    return `${showPath(declaredIn)}: ${image} is built without ${[...(target ? [`the target ${target}`] : []), ...Object.keys(args)].join(', ')}. Write images: { ${fix} }, or args: {} to silence this warning`
   })
 }
 
@@ -290,7 +294,7 @@ function checkPulled(
     const key = JSON.stringify(name)
     const build = proposal ?? (/^(localhost\b|127\.)/.test(image) ? unused : undefined)
     const fix = `images: { ${build ? formatImage(name, build, base) : `${key}: FOLDER`} }`
-    const sign = proposal ? { dockerfile: showPath(proposal.dockerfile) } : findSignOfOwnImage(use, built)
+    const sign = proposal ? `${showPath(proposal.dockerfile)} fits it` : findSignOfOwnImage(use, built)
     if (normalizeImageName(image) === undefined)
       mistakes.push({
         code: 'app-invalid',
@@ -298,20 +302,22 @@ function checkPulled(
         place,
         next: `Correct the name, or set its build context: ${fix}`,
       })
-    else if (sign) unbuilt.set(image, { kind: 'unbuilt-image', place, image, key, sign, fix })
+    else if (sign)
+      unbuilt.set(image, {
+        warning: `${place}: nothing builds ${image}, although ${sign}. Add ${fix}, or pull: [${key}]`,
+        fix,
+      })
     else continue
     reported.add(image)
   }
   return reported.size > 0
 }
 
-function findSignOfOwnImage(
-  { image, imagePullPolicy }: Container,
-  built: readonly string[],
-): SignOfOwnImage | undefined {
+/** Says why an image that nothing builds seems to be the project's own. */
+function findSignOfOwnImage({ image, imagePullPolicy }: Container, built: readonly string[]): string | undefined {
   if (isWellKnown(image)) return undefined
-  if (imagePullPolicy === 'Never') return 'never pulled'
-  if (/^([^/]*$|localhost\b|127\.)/.test(image)) return 'local name'
+  if (imagePullPolicy === 'Never') return 'its imagePullPolicy is Never'
+  if (/^([^/]*$|localhost\b|127\.)/.test(image)) return 'it has the name of a local image'
   const sibling = built.find(key => accountOf(key) === accountOf(image))
-  return sibling === undefined ? undefined : { sibling }
+  return sibling === undefined ? undefined : `it shares the registry account of ${sibling}`
 }

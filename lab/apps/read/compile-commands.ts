@@ -7,7 +7,6 @@ import { quote } from '../../../engine/shell/quote.ts'
 import { isFolder } from '../../../kube/images/context.ts'
 import { withoutPattern } from '../../../kube/images/dockerfile.ts'
 import { showPath } from '../../../kube/manifest/read/parsed.ts'
-import type { Warning } from '../warnings.ts'
 import { readOrEmpty } from './declared-builds.ts'
 import { readDockerfileOf, toBuild } from './dockerfile.ts'
 import { isInside, listProjectFiles } from './project.ts'
@@ -51,18 +50,13 @@ export const isSharedOutput = (build: ScriptBuild, images: readonly ImageEntry[]
 
 export const ownFileAdvice = 'Let each command write a file of its own, and copy that one in its Dockerfile'
 
-export const warnOfSharedOutputs = (
-  builds: readonly ScriptBuild[],
-  images: readonly ImageEntry[],
-): readonly Warning[] =>
+export const warnOfSharedOutputs = (builds: readonly ScriptBuild[], images: readonly ImageEntry[]): readonly string[] =>
   builds
     .filter(build => isSharedOutput(build, images))
-    .map(({ place, overwrittenAt = '', creates }) => ({
-      kind: 'shared-output',
-      place,
-      overwrittenAt,
-      output: creates.map(showPath).join(', '),
-    }))
+    .map(
+      ({ place, overwrittenAt = '', creates }) =>
+        `${place} and ${overwrittenAt} both write ${creates.map(showPath).join(', ')}, so the images that copy it would all get the same program. ${ownFileAdvice}`,
+    )
 
 /** The builds whose output one of these images copies, unless its Dockerfile runs a build tool itself. */
 export function findCopiedBuilds(

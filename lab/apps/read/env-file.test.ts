@@ -5,13 +5,12 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { needs } from '../../../engine/testing/needs.ts'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
-import { wordWarning } from '../check/wording/warnings.ts'
 import { readEnvFile } from './env-file.ts'
 
 function read(text: string) {
   const warnings: string[] = []
   const values = readEnvFile(join(writeFolder({ '.env': text }), '.env'), {
-    warn: warning => warnings.push(wordWarning(warning)),
+    warn: warning => warnings.push(warning),
   })
   return { values, warnings }
 }

@@ -6,7 +6,6 @@ import { usageError } from '../../../engine/errors.ts'
 import { cleanText } from '../../../engine/inventory/text-file.ts'
 import { readText } from '../../../kube/manifest/read/files.ts'
 import { showPath } from '../../../kube/manifest/read/parsed.ts'
-import type { Warning } from '../warnings.ts'
 
 const blank = /[ \t]*(?:#.*)?\n/
 const variable = /[ \t]*(?:export[ \t]+)?([-\p{L}\p{N}_.[\]]+)[ \t]*/u
@@ -25,7 +24,7 @@ interface Scope {
   readonly folder?: string | undefined
   /** From the files that are listed before this one. */
   readonly earlier?: Readonly<Record<string, string>>
-  readonly warn?: (warning: Warning) => void
+  readonly warn?: (warning: string) => void
 }
 
 /** Throws for a line that it cannot read. No message quotes a value. */
@@ -53,7 +52,7 @@ export function readEnvFile(path: string, { folder, earlier, warn }: Scope = {})
     if (name === undefined) continue
     if ((double ?? single ?? plain) === undefined) {
       // Compose would take the value from its environment. The name is not printed: it may be part of a secret.
-      warn?.({ kind: 'env-line-without-value', place })
+      warn?.(`${place}: this line has no value, and is skipped. Write NAME=value`)
       continue
     }
     const value =
@@ -66,7 +65,9 @@ export function readEnvFile(path: string, { folder, earlier, warn }: Scope = {})
     const onUnset = (isRequired: boolean): void => {
       if (isRequired)
         throw refuse(`The value of ${name} requires a variable that is not set`, 'Set it above this line.')
-      warn?.({ kind: 'env-unset', place, variable: name })
+      warn?.(
+        `${place}: the value of ${name} refers to a variable that no env file sets before it. Set that variable, or use single quotes for a literal $`,
+      )
     }
     const expanded = single === undefined ? interpolate(value, lookUp, onUnset) : value
     if (expanded.length > maxValueLength)

@@ -23,8 +23,8 @@ import { versions } from '../../../kube/versions.ts'
 import { labObjects } from '../../../roles/manifests/role.ts'
 import { viewOf } from '../../../roles/testing/role-fixture.ts'
 import ingressSystem, { servesGatewayApi } from '../../../systems/ingress/system.ts'
+import { wordFinding } from '../check/finding.ts'
 import { lint } from '../check/object-checks.ts'
-import { wordFinding } from '../check/wording/findings.ts'
 import { readApps } from './app.ts'
 
 async function plan(apps: Readonly<Record<string, readonly AnyObject[] | string>>, gatewayApi = 'auto') {

@@ -15,7 +15,6 @@ import { type LabFixture, viewOf } from '../../../roles/testing/role-fixture.ts'
 import ingressSystem from '../../../systems/ingress/system.ts'
 import loadBalancers from '../../../systems/metallb/system.ts'
 import policies from '../../../systems/policies/system.ts'
-import { wordWarning } from '../check/wording/warnings.ts'
 import { writeProject } from '../testing/project.ts'
 import { type App, readApps } from './app.ts'
 
@@ -37,7 +36,7 @@ async function plan(objects: readonly AnyObject[], { entry, facts, others }: Lab
     applied.findLast(({ bundle, ref }) => bundle.system === system && ref.name === name)?.object as AnyObject
   return {
     ...app,
-    warnings: app.warnings.map(wordWarning),
+    warnings: app.warnings,
     find,
     systems: systemsOf(view).map(({ system }) => system.name),
   }

@@ -25,7 +25,6 @@ import {
   isSupportedAnnotation,
   listNginxClasses,
 } from '../../../systems/ingress/nginx.ts'
-import type { Warning } from '../warnings.ts'
 import type { Findings } from './project.ts'
 import { capacityOf, satisfies } from './storage-kinds.ts'
 
@@ -95,12 +94,14 @@ function pinNodePorts(service: AnyObject, lab: Objects, { notes }: Findings): vo
 }
 
 /** Some projects leave `kubectl expose` to their README. */
-function warnOfMissingService(objects: readonly AnyObject[], lab: Objects): readonly Warning[] {
+function warnOfMissingService(objects: readonly AnyObject[], lab: Objects): readonly string[] {
   const portsOf = (object: AnyObject, field: string) => valuesAt(podSpecOf(object), `containers.ports.${field}`)
   const server = objects.find(object => object.kind === 'Deployment' && portsOf(object, 'containerPort').length > 0)
   if (!server || lab.objects.some(object => object.kind === 'Service' || portsOf(object, 'hostPort').length > 0))
     return []
-  return [{ kind: 'no-service', workload: describe(server) }]
+  return [
+    `${describe(server)} has a port, but no Service exposes it, so the app gets no address. Add one of type NodePort`,
+  ]
 }
 
 const describe = (object: AnyObject): string => showRef(refOf(object))
@@ -146,7 +147,7 @@ function adaptClaim(claim: ClaimSpec, owner: AnyObject, lab: PlatformContext, { 
   if (own) return String(own.provisioner).startsWith('andamio.dev/')
   const isForeign = declared.some(Boolean)
   if ((isShared(claim) || name === 'nfs') && !lab.hasNfs)
-    warnings.push({ kind: 'no-shared-storage', owner: describe(owner) })
+    warnings.push(`${describe(owner)} needs shared storage: put a host into the group storage`)
   if (name !== undefined && labClasses.includes(name)) return true
   if (name !== undefined && !isForeign && !usualClass.test(name)) return false
   const exists = name === undefined ? !isForeign : isAlias(name, lab.objects)
@@ -226,9 +227,13 @@ function adaptIngress(ingress: AnyObject, lab: PlatformContext, { notes, warning
   if (isNginx) for (const key of ignored) Reflect.deleteProperty(annotations, key)
   if (isNginx) Object.assign(annotations, impliedAnnotations(annotations))
   if (ignored.length > 0)
-    warnings.push({ kind: 'ignored-annotations', ingress: describe(ingress), annotations: ignored })
+    warnings.push(
+      `Traefik ignores ${ignored.join(', ')} of ${describe(ingress)}. If the app depends on that, add its ingress controller as an app`,
+    )
   else if (!isNginx && !lab.ingress && name !== 'traefik' && listAt(ingress.spec, 'tls').length === 0)
-    warnings.push({ kind: 'redirect-without-tls', ingress: describe(ingress) })
+    warnings.push(
+      `${describe(ingress)} has no \`tls\`, but HTTP is redirected to HTTPS. Add \`ingress: nginx\` to the app's entry for plain HTTP, or \`ingress: traefik\` to keep the redirect`,
+    )
 }
 
 const traefikPods = {

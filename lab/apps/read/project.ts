@@ -4,16 +4,15 @@ import { type Dirent, readdirSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import type { Failure } from '../../../engine/report/events.ts'
 import { searchFolder } from '../../../kube/manifest/read/folder-search.ts'
-import type { Warning } from '../warnings.ts'
 
 /** Collects what is found while an app is read. */
 export interface Findings {
   /** The app's location in the inventory. */
   readonly place: string
   readonly mistakes: Failure[]
-  readonly warnings: Warning[]
-  /** Warnings for pulled images that look like the project's own, keyed by image. */
-  readonly unbuilt: Map<string, Warning<'unbuilt-image'>>
+  readonly warnings: string[]
+  /** Warnings for pulled images that look like the project's own, keyed by image. `fix` is YAML for the entry. */
+  readonly unbuilt: Map<string, { readonly warning: string; readonly fix: string }>
   /** What was found, chosen or changed for the user. */
   readonly notes: string[]
 }

@@ -11,7 +11,6 @@ import { differences } from '../../../kube/manifest/differences.ts'
 import { findUpdateLosses } from '../../../kube/manifest/losses.ts'
 import { configMap, deployment, note, secret, textOf, withMetadata } from '../../../kube/manifest/testing/objects.ts'
 import type { SystemView } from '../../../kube/systems/system.ts'
-import { wordWarning } from '../check/wording/warnings.ts'
 import { type App, readApps } from './app.ts'
 import { readEnvFile } from './env-file.ts'
 
@@ -29,7 +28,7 @@ async function read(
   return {
     ...app,
     root,
-    warnings: app.warnings.map(wordWarning),
+    warnings: app.warnings,
     objects: app.system.use({}, {} as SystemView)?.documents?.map(({ object }) => object) ?? [],
   }
 }

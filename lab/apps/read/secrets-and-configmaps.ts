@@ -19,7 +19,6 @@ import { withFileErrors } from '../../../kube/manifest/read/files.ts'
 import { isMapping, type ParsedObject, showPath, toParseFailure } from '../../../kube/manifest/read/parsed.ts'
 import { hasInvalidName } from '../../../kube/manifest/read/schema.ts'
 import { listReferences } from '../../../kube/manifest/references.ts'
-import type { Warning } from '../warnings.ts'
 import { findExample, readEnvFile } from './env-file.ts'
 import type { Findings } from './project.ts'
 
@@ -195,7 +194,7 @@ async function readData(
   }
   let variables = {}
   for (const path of source.envFile ?? []) {
-    const scope = { folder, earlier: variables, warn: (warning: Warning) => warnings.push(warning) }
+    const scope = { folder, earlier: variables, warn: (warning: string) => warnings.push(warning) }
     variables = { ...variables, ...readEnvFile(resolve(path), scope) }
   }
   const data = new Map(Object.entries<string>(variables).map(([key, value]) => [key, Buffer.from(value) as Buffer]))

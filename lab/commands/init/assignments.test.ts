@@ -10,7 +10,6 @@ import { writeFolder } from '../../../engine/testing/scratch.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { useEmptyCache } from '../../../kube/manifest/read/testing/folder.ts'
 import { claim, configMap, deployment, objectOf, service, textOf } from '../../../kube/manifest/testing/objects.ts'
-import { wordWarning } from '../../apps/check/wording/warnings.ts'
 import { readApps } from '../../apps/read/app.ts'
 import { emptyImage, type Files, manifest, pod, writeProject } from '../../apps/testing/project.ts'
 import { callCommand, runInProcess } from '../../testing/in-process.ts'
@@ -116,9 +115,7 @@ describe("the student's Dockerfiles", () => {
 
   test('that fit no image are offered before `pull`', async () => {
     const app = await readFolderEntry({ ...joined, 'a.yaml': pod('ana/x', 'ana/y') })
-    expect(app?.warnings.map(wordWarning).join()).toMatch(
-      /add images: \{ ana\/x: \.\/broker \}\. To pull all images, add pull/,
-    )
+    expect(app?.warnings.join()).toMatch(/add images: \{ ana\/x: \.\/broker \}\. To pull all images, add pull/)
   })
 })
 

@@ -68,7 +68,7 @@ function listNeeds(rendering: Rendering): readonly string[] {
     catalog.objects,
     () => true,
     () => undefined,
-  ).flatMap(({ cause }) => (cause.kind === 'missing-object' ? `the ${showRef(cause.ref)}` : []))
+  ).flatMap(({ undeclared }) => (undeclared ? `the ${showRef(undeclared)}` : []))
   const needs = objects.flatMap(({ object }) => [
     ...findStorageNeeds(object, rendering),
     ...findOtherNeeds(object, rendering),

@@ -13,7 +13,6 @@ import { readBuild } from '../../../../kube/images/context.ts'
 import { parseManifests } from '../../../../kube/manifest/read/parse.ts'
 import { fieldAt } from '../../../../kube/manifest/read/parsed.ts'
 import { findOutdatedCopy } from '../../check/build-settings.ts'
-import { wordWarning } from '../../check/wording/warnings.ts'
 import { toBuild } from '../../read/dockerfile.ts'
 import { type Files, writeProject } from '../../testing/project.ts'
 import { findComposeFiles, readCompose } from './config.ts'
@@ -313,9 +312,7 @@ describe.runIf(needs('docker-compose'))('Compose', { timeout: 60_000 }, () => {
     expect(files.get('site.Dockerfile')).toBe(copy)
     expect(findOutdatedCopy(join(root, 'k8s/site.Dockerfile'), copy)).toEqual([])
     writeFileSync(join(root, 'php/Dockerfile'), 'FROM php:8\n')
-    expect(findOutdatedCopy(join(root, 'k8s/site.Dockerfile'), copy).map(wordWarning)).toEqual([
-      expect.stringContaining('they differ'),
-    ])
+    expect(findOutdatedCopy(join(root, 'k8s/site.Dockerfile'), copy)).toEqual([expect.stringContaining('they differ')])
     expect(images.get('site')).toMatchObject({ context: root, dockerfile: join(root, 'k8s/site.Dockerfile') })
     const command = ['sh', '-ec', expect.stringContaining('cp -R /opt/cache/. /volumes/0')]
     expect(podOf('site').initContainers).toMatchObject([{ image: 'site', command, volumeMounts: [{ name: 'cache' }] }])
