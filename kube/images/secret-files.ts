@@ -84,13 +84,13 @@ export function assertNoSecretCopied(
   images: readonly (readonly [image: ImageContext, registry: string])[],
   rules: SecretRules,
 ): void {
-  const findings = images.flatMap(([image, registry]) => {
+  const leaks = images.flatMap(([image, registry]) => {
     if (image.saved || isBundled(image.dockerfile)) return []
     const copied = selectCopied(image.files, listFinalInstructions(image).flatMap(listCertainSources))
     const paths = findSecretFiles(image.folder, copied, rules)
     return paths.length > 0 ? { image, registry, paths: paths.map(path => displayPath(path, process.cwd())) } : []
   })
-  if (findings.length > 0) throw secretFilesError(findings)
+  if (leaks.length > 0) throw secretFilesError(leaks)
 }
 
 const imageHistory = z.object({
@@ -177,7 +177,7 @@ function fileOf(blob: Blob): string {
   throw new Error(`${blob.digest} is not in a file, and cannot be inspected`)
 }
 
-interface Finding {
+interface Leak {
   readonly image: ImageContext
   readonly registry: string
   readonly paths: readonly string[]
@@ -185,18 +185,18 @@ interface Finding {
 
 const maxListed = 8
 
-function secretFilesError(findings: readonly Finding[]): AndamioError {
+function secretFilesError(leaks: readonly Leak[]): AndamioError {
   const unique = (values: readonly string[]): readonly string[] => [...new Set(values)]
   const show = (paths: readonly string[]): string =>
     paths.slice(0, maxListed).join(', ') + (paths.length > maxListed ? `, and ${paths.length - maxListed} more` : '')
-  const names = unique(findings.map(({ image }) => image.name))
-  const registries = unique(findings.map(({ registry }) => registry)).join(' and ')
-  const sources = findings.map(({ image }) => displayPath(image.saved?.archive ?? image.dockerfile, process.cwd()))
+  const names = unique(leaks.map(({ image }) => image.name))
+  const registries = unique(leaks.map(({ registry }) => registry)).join(' and ')
+  const sources = leaks.map(({ image }) => displayPath(image.saved?.archive ?? image.dockerfile, process.cwd()))
   return usageError({
     code: 'image-holds-secret',
     message: `Secret files would go to ${registries} in the image${names.length > 1 ? 's' : ''} ${names.join(', ')}`,
     place: unique(sources).join(', '),
-    cause: unique(findings.map(({ image, paths }) => `${image.name} has ${show(paths)}`)).join('\n'),
+    cause: unique(leaks.map(({ image, paths }) => `${image.name} has ${show(paths)}`)).join('\n'),
     next: "List them in the build context's .dockerignore, and give pods what they need through the app's `secrets`. If everybody may read a file, list its path under the app's `publicFiles`. If they were pushed before, change their passwords and keys.",
   })
 }

@@ -45,7 +45,7 @@ test.each<[string, Partial<Evidence>, RegExp, boolean]>([
   ['a name', { log: 'nginx: [emerg] host not found in upstream "api"' }, /cannot resolve/, true],
 ])('a crash because of %s', (_, evidence, text, isCurable) => {
   const cause = explain(podOf('web', crashed()), evidence)
-  expect(cause?.text).toMatch(text)
+  expect(cause?.message).toMatch(text)
   expect(cause?.isCurable ?? false).toBe(isCurable)
 })
 
@@ -54,7 +54,7 @@ test('the advice names the variable with localhost, unless a sidecar may be mean
   const pod = podOf('web', crashed())
   expect(explain(pod, { log })?.next).toContain('in DB_HOST')
   const containers = [...pod.spec.containers, { name: 'proxy' }]
-  expect(explain({ ...pod, spec: { containers } }, { log })?.text).not.toContain('localhost')
+  expect(explain({ ...pod, spec: { containers } }, { log })?.message).not.toContain('localhost')
 })
 
 // The messages are those of the kubelet and of runc.
@@ -68,12 +68,12 @@ test.each([
     },
     /cannot start serve: executable file not found in \$PATH$/,
   ],
-])('a container that ends as %j', (ended, text) => expect(explain(podOf('web', crashed(ended)))?.text).toMatch(text))
+])('a container that ends as %j', (ended, text) => expect(explain(podOf('web', crashed(ended)))?.message).toMatch(text))
 
 test('a liveness probe explains only the run that it has ended', () => {
   const pod = podOf('web', crashed({ exitCode: 137 }))
   const explainAt = (time: number) => explain(pod, { warnings: [warning(pod, 'Liveness probe failed: timeout', time)] })
-  expect([explainAt(91), explainAt(80)].map(cause => cause?.text.includes('probe'))).toEqual([true, false])
+  expect([explainAt(91), explainAt(80)].map(cause => cause?.message.includes('probe'))).toEqual([true, false])
 })
 
 test.each([
@@ -92,7 +92,7 @@ const creating = podOf('web', waiting('ContainerCreating'))
 test('a memory limit of 256m is certain to fail', () => {
   const containers = [{ name: 'main', resources: { limits: { memory: '256m' } } }]
   expect(explain({ ...creating, spec: { containers } })).toMatchObject({
-    text: expect.stringContaining('256m means 0.256 bytes'),
+    message: expect.stringContaining('256m means 0.256 bytes'),
     next: expect.stringContaining('memory: 256Mi'),
     seconds: 0,
   })
@@ -143,7 +143,7 @@ test.each([
 ])('a readiness probe that ends with %s, for %j', (message, listeners, text) => {
   const pod = podOf('web', running(5, false), { readinessProbe: { httpGet: { port: 80, path: '/health' } } })
   const warnings = [warning(pod, `Readiness probe failed: ${message}`, 90)]
-  expect(explain(pod, { warnings, listeners })?.text ?? '').toMatch(text)
+  expect(explain(pod, { warnings, listeners })?.message ?? '').toMatch(text)
 })
 
 test.each([

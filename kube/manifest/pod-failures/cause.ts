@@ -17,11 +17,12 @@ export const findCause = (evidence: Evidence): Cause | undefined =>
 /** The scheduler blames a node selector, which the user has not written. */
 function nameFileNode(pod: Pod, cause: Cause | undefined): Cause | undefined {
   const node = fileNodeOf(pod)
-  const { reason, message = '' } = podState(pod)
-  if (!cause || !node || reason !== 'Unschedulable' || /volume/i.test(message)) return cause
-  const text = `it waits for ${node}, which has the files of its hostPath: ${message}`
-  if (cause.needsCapacity) return { ...cause, text, next: `Lower the requests of the pods on ${node}, or enlarge it.` }
-  return { ...cause, text, next: `Start ${node} if it is stopped, and let it take pods: kubectl uncordon ${node}` }
+  const { reason, message: refusal = '' } = podState(pod)
+  if (!cause || !node || reason !== 'Unschedulable' || /volume/i.test(refusal)) return cause
+  const message = `it waits for ${node}, which has the files of its hostPath: ${refusal}`
+  if (cause.needsCapacity)
+    return { ...cause, message, next: `Lower the requests of the pods on ${node}, or enlarge it.` }
+  return { ...cause, message, next: `Start ${node} if it is stopped, and let it take pods: kubectl uncordon ${node}` }
 }
 
 /** By the pod's state alone, which does not show a volume that cannot be mounted. */
@@ -51,7 +52,7 @@ const isUnready = (pod: Pod): boolean =>
   !podState(pod).ready && !pod.metadata.deletionTimestamp && pod.status.phase !== 'Failed'
 
 export const describeFailure = ({ evidence, cause }: PodFailure): string =>
-  `pod ${evidence.pod.metadata.name}: ${cause.text}`
+  `pod ${evidence.pod.metadata.name}: ${cause.message}`
 
 /** Lowest first: a failure that nothing can cure may be the cause of the others, and so may one that is no crash. */
 export const rankFailure = ({ evidence, cause }: PodFailure): number => (cause.isCurable ? (evidence.crash ? 2 : 1) : 0)

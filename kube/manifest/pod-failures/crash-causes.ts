@@ -1,4 +1,5 @@
 /** The causes of a container's crash. To name a new one, add a function to `causes`; the first that answers wins. */
+import type { Problem } from '../../../engine/errors.ts'
 import type { Pod } from '../../api/objects.ts'
 import { formatRestarts, podState } from '../../api/readiness.ts'
 import { parseQuantity } from '../quantity.ts'
@@ -12,7 +13,7 @@ interface Case extends Evidence {
   readonly container: Container | undefined
 }
 
-/** Its text follows the name of the container. */
+/** Its message follows the name of the container. */
 type Explain = (found: Case) => Cause | undefined
 
 /** The same image fails in the same way every time. */
@@ -25,13 +26,13 @@ const outOfMemory: Explain = ({ crash, container }) => {
   const limit = container?.resources?.limits?.memory
   if (limit === undefined)
     return {
-      text: 'is killed because its node is out of memory (OOMKilled)',
+      message: 'is killed because its node is out of memory (OOMKilled)',
       next: 'Give the workers more memory, or run fewer pods.',
       ...repeated,
     }
   const higher = Math.max(128, 2 * Math.ceil(parseQuantity(limit) / 2 ** 20))
   return {
-    text: `is killed because it needs more memory than its limit of ${limit} (OOMKilled)`,
+    message: `is killed because it needs more memory than its limit of ${limit} (OOMKilled)`,
     next: `Raise its \`resources.limits.memory\`, for example to ${higher}Mi.`,
     seconds: 0,
     crashes: 2,
@@ -49,7 +50,7 @@ const unusableFile: Explain = ({ program, log }) => {
   if (!program) return undefined
   const { path, head } = program
   const because = (why: string, next: string): Cause => ({
-    text: `cannot start ${path}, which ${why}`,
+    message: `cannot start ${path}, which ${why}`,
     next,
     ...certain,
   })
@@ -81,12 +82,12 @@ const notExecuted: Explain = ({ log }) => {
   if (!path) return undefined
   return error === 'exec format error'
     ? {
-        text: `cannot start ${path}: it is a program for another CPU, or a script that does not begin with \`#!\``,
+        message: `cannot start ${path}: it is a program for another CPU, or a script that does not begin with \`#!\``,
         next: `${buildForNodes} Save a script without a BOM.`,
         ...certain,
       }
     : {
-        text: `cannot start ${path}: it has Windows line endings (CRLF), or the image lacks its interpreter`,
+        message: `cannot start ${path}: it has Windows line endings (CRLF), or the image lacks its interpreter`,
         next: saveWithLf,
         ...certain,
       }
@@ -98,14 +99,14 @@ const missingCommand: Explain = ({ crash }) => {
   const next = error.includes('permission denied')
     ? 'Make the file executable: `COPY --chmod=755`.'
     : "Correct the container's `command`, or the `CMD` or `ENTRYPOINT` of its Dockerfile."
-  return { text: `cannot start ${command}: ${error}`, next, ...certain }
+  return { message: `cannot start ${command}: ${error}`, next, ...certain }
 }
 
 const missingLibrary: Explain = ({ log }) => {
   const [, library] =
     /error while loading shared libraries: (\S+):|version `(GLIBC\S+)' not found/.exec(log)?.filter(Boolean) ?? []
   const next = 'Install the library in the Dockerfile, or use the base image on which the program was built.'
-  return library ? { text: `needs ${library}, which its image lacks`, next, seconds: 0, crashes: 2 } : undefined
+  return library ? { message: `needs ${library}, which its image lacks`, next, seconds: 0, crashes: 2 } : undefined
 }
 
 /** The messages of dash, bash and env. */
@@ -113,7 +114,7 @@ const carriageReturn: Explain = ({ log }) =>
   /\r: not found|\\r['’]: (command not found|No such file)|(\r|\^M): bad interpreter|set: [Ii]llegal option -\r?$/m.test(
     log,
   )
-    ? { text: 'runs a script with Windows line endings (CRLF)', next: saveWithLf, ...repeated }
+    ? { message: 'runs a script with Windows line endings (CRLF)', next: saveWithLf, ...repeated }
     : undefined
 
 const unwritableVolume: Explain = ({ log, container }) => {
@@ -128,7 +129,7 @@ const unwritableVolume: Explain = ({ log, container }) => {
     mount.readOnly || refusals.some(line => /read-only/i.test(line))
       ? 'Remove `readOnly`, or write to another folder. A ConfigMap or Secret is always read-only.'
       : "Run the container as the folder's owner with `securityContext.runAsUser`, or change the owner in an init container."
-  return { text: `cannot write to its volume ${mount.name} at ${mount.mountPath}`, next, ...repeated }
+  return { message: `cannot write to its volume ${mount.name} at ${mount.mountPath}`, next, ...repeated }
 }
 
 const connectionFailure =
@@ -136,14 +137,11 @@ const connectionFailure =
 const loopback = /\blocalhost\b|\b127\.0\.0\.1\b|(?<![\w:])::1\b/
 
 /** The advice if a log reports a failed connection to the pod itself. */
-export function explainLocalhost(
-  log: string,
-  container: Container | undefined,
-): Pick<Cause, 'text' | 'next'> | undefined {
+export function explainLocalhost(log: string, container: Container | undefined): Problem | undefined {
   if (!log.split('\n').some(line => connectionFailure.test(line) && loopback.test(line))) return undefined
   const variable = container?.env?.find(({ value = '' }) => loopback.test(value))?.name
   return {
-    text: 'connects to localhost, which in a pod is the pod itself',
+    message: 'connects to localhost, which in a pod is the pod itself',
     next: `Write the name of the other pod's Service in place of localhost${variable ? ` in ${variable}` : ''}.`,
   }
 }
@@ -161,7 +159,7 @@ const unknownHost: Explain = ({ log }) =>
     log,
   )
     ? {
-        text: 'cannot resolve a host name',
+        message: 'cannot resolve a host name',
         next: 'Use the name of a Service; for one in another namespace, SERVICE.NAMESPACE.',
         ...repeated,
         seconds: 30,
@@ -172,7 +170,7 @@ const unknownHost: Explain = ({ log }) =>
 const noConnection: Explain = ({ log }) =>
   connectionFailure.test(log)
     ? {
-        text: 'exits because it cannot connect to a server',
+        message: 'exits because it cannot connect to a server',
         next: "Compare the address in its log with the name, the ports and the selector of that server's Service.",
         ...repeated,
         seconds: 30,
@@ -184,13 +182,13 @@ const failedProbe: Explain = ({ warnings, crash }) => {
   const probe = warnings.findLast(({ message = '' }) => /^(Liveness|Startup) probe failed/.test(message))
   if (!probe || timeOf(probe) < crash.startedAt || ![0, 137, 143].includes(crash.exitCode ?? 1)) return undefined
   const next = "Correct the probe's port and path, or allow the program more time with a `startupProbe`."
-  return { text: `is restarted by its probe: ${probe.message?.trim()}`, next, ...repeated }
+  return { message: `is restarted by its probe: ${probe.message?.trim()}`, next, ...repeated }
 }
 
 const completed: Explain = ({ crash }) =>
   crash.exitCode === 0
     ? {
-        text: 'ends with status 0, so Kubernetes keeps restarting it',
+        message: 'ends with status 0, so Kubernetes keeps restarting it',
         next: 'Keep the program running in the foreground. If it should run only once, make it a Job.',
         ...repeated,
       }
@@ -213,11 +211,11 @@ const causes: readonly Explain[] = [
 
 function describeExit({ pod, crash: { exitCode, reason, message } }: Case): Cause {
   if (reason === 'StartError')
-    return { text: `cannot be started: ${message}`, next: 'Correct its command or its mounts.', ...repeated }
+    return { message: `cannot be started: ${message}`, next: 'Correct its command or its mounts.', ...repeated }
   const { reason: state, restarts } = podState(pod)
   const details = [state === 'CrashLoopBackOff' ? state : '', formatRestarts(restarts)].filter(Boolean).join(', ')
-  const text = `crashes${exitCode ? ` with status ${exitCode}` : ''}${details && ` (${details})`}`
-  return { text, next: "Fix the error in the container's log.", ...repeated }
+  const crashes = `crashes${exitCode ? ` with status ${exitCode}` : ''}${details && ` (${details})`}`
+  return { message: crashes, next: "Fix the error in the container's log.", ...repeated }
 }
 
 export function explainCrash(evidence: Evidence, crash: Crash): Cause {
@@ -225,5 +223,5 @@ export function explainCrash(evidence: Evidence, crash: Crash): Cause {
   const container = [...initContainers, ...containers].find(({ name }) => name === crash.container)
   const found: Case = { ...evidence, crash, container, log: evidence.log ?? '' }
   const cause = causes.map(explain => explain(found)).find(Boolean) ?? describeExit(found)
-  return { ...cause, text: `container ${crash.container} ${cause.text}`, attemptedAt: crash.startedAt }
+  return { ...cause, message: `container ${crash.container} ${cause.message}`, attemptedAt: crash.startedAt }
 }

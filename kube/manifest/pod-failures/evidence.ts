@@ -1,13 +1,15 @@
 /** What the cluster shows of a pod that does not work: its crash, its warnings, and the last words of its container. */
+
 import { stripVTControlCharacters } from 'node:util'
+import type { Problem } from '../../../engine/errors.ts'
 import { clip } from '../../../engine/report/text.ts'
 import type { Reach } from '../../../engine/resource/probe.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { type ContainerStatus, conditionOf, type Event, type KubeObject, type Pod } from '../../api/objects.ts'
 import type { ClusterReader } from '../../api/reader.ts'
+import { podState } from '../../api/readiness.ts'
 import { stringsAt } from '../references.ts'
 import { type Listeners, readListeners } from '../service-ports.ts'
-import { readHiddenPullError } from './pull-causes.ts'
 
 export type Nodes = Pick<Reach, 'readOn'>
 
@@ -100,11 +102,8 @@ export interface Evidence {
   readonly program?: { readonly path: string; readonly head: string } | undefined
 }
 
-/** What the evidence means, and from when on that is certain. */
-export interface Cause {
-  /** Follows the name of the pod. */
-  readonly text: string
-  readonly next: string
+/** What the evidence means, and from when on that is certain. Its message follows the name of the pod. */
+export interface Cause extends Problem {
   /** It is certain once it has lasted this long. Without it, waiting may always help. */
   readonly seconds?: number
   /** It is certain only once the pod has been idle for this long: a program that is starting is busy. */
@@ -176,6 +175,27 @@ export async function readEvidence(reader: ClusterReader, nodes: Nodes, pod: Pod
   if (!probe || now - probe.startedAt < settleSeconds) return { pod, warnings }
   const [listeners, log] = await Promise.all([readListeners(nodes, [pod]), readLog(reader, pod, probe.container.name)])
   return { pod, warnings, log, listeners: listeners.get(pod.metadata.uid) }
+}
+
+export const isPullFailure = (reason: string | undefined): boolean =>
+  reason === 'ErrImagePull' || reason === 'ImagePullBackOff'
+
+/** Prints what the last host in line, which is the registry itself, has last answered for this manifest. */
+const lastAnswerScript = (path: string): string =>
+  sh`journalctl --unit containerd --since -10min --output cat | grep 'fetch failed' | grep -E ${`${path}[?"]`} | tail -n 1`
+
+/**
+ * The registry's own error behind a "not found". containerd asks the lab's registry and the mirrors first, and prefers
+ * their 404 to a request that has failed; only its log has both. Undefined if the registry itself has answered 404.
+ */
+export async function readHiddenPullError(nodes: Nodes, pod: Pod): Promise<string | undefined> {
+  const { reason, message = '' } = podState(pod)
+  const [, repository, tag, digest] = /[\w.:-]+\/([\w./-]+)(?::([\w.-]+))?(?:@([\w:]+))?: not found/.exec(message) ?? []
+  if (!isPullFailure(reason) || repository === undefined || !pod.spec.nodeName) return undefined
+  const script = lastAnswerScript(`/${repository}/manifests/${digest ?? tag}`)
+  const answer = await nodes.readOn(pod.spec.nodeName, script).catch(() => undefined)
+  const [, error] = (answer?.is === 'present' && /\berror"?[=:]"((?:[^"\\]|\\.)*)"/.exec(answer.state)) || []
+  return error?.replaceAll(/\\(.)/g, '$1')
 }
 
 /** The messages of runc, dash and bash. */

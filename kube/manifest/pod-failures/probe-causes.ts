@@ -14,11 +14,11 @@ export function explainProbe({ pod, warnings, listeners }: Evidence): Cause | un
   const { open, local, ipv6Only = [], placeholder } = listeners
   const because = (why: string): string => `container ${failed.container.name} fails its readiness probe: ${why}`
   if (placeholder)
-    return { text: because(`it runs only ${placeholder}`), next: startInForeground, ...stalled, idleSeconds: 5 }
+    return { message: because(`it runs only ${placeholder}`), next: startInForeground, ...stalled, idleSeconds: 5 }
   if (open.includes(port))
     return failed.message.includes('statuscode: 404')
       ? {
-          text: because(`the program answers 404 for ${probe?.httpGet?.path ?? '/'}`),
+          message: because(`the program answers 404 for ${probe?.httpGet?.path ?? '/'}`),
           next: "Write a path that the program serves as the probe's `path`.",
           ...stalled,
           idleSeconds: 30,
@@ -27,7 +27,7 @@ export function explainProbe({ pod, warnings, listeners }: Evidence): Cause | un
   const address = ipv6Only.includes(port) ? 'IPv6 alone' : local.includes(port) && 'localhost'
   if (address)
     return {
-      text: because(`port ${port} is bound to ${address}`),
+      message: because(`port ${port} is bound to ${address}`),
       next: 'Let the program listen on 0.0.0.0.',
       ...stalled,
       idleSeconds: 15,
@@ -35,7 +35,7 @@ export function explainProbe({ pod, warnings, listeners }: Evidence): Cause | un
   // The open port may be a sidecar's.
   if (open.length === 0 || pod.spec.containers.length > 1) return undefined
   return {
-    text: because(`it asks port ${port}, and the program listens on ${open.join(', ')}`),
+    message: because(`it asks port ${port}, and the program listens on ${open.join(', ')}`),
     next: `Write \`port: ${open[0]}\` in the probe, or let the program listen on ${port}.`,
     ...stalled,
     idleSeconds: 60,

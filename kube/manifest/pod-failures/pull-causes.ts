@@ -1,10 +1,7 @@
 /** Why a node cannot pull an image, in the words of containerd and the kubelet. */
-import { sh } from '../../../engine/shell/sh.ts'
-import type { Pod } from '../../api/objects.ts'
-import { podState } from '../../api/readiness.ts'
-import type { Cause, Nodes } from './evidence.ts'
+import type { Cause } from './evidence.ts'
 
-export interface Row extends Omit<Cause, 'text'> {
+export interface Row extends Omit<Cause, 'message'> {
   readonly pattern: RegExp
   /** Matches the warning of each failed attempt, if the state outlasts its cause. */
   readonly attempt?: RegExp
@@ -61,24 +58,3 @@ export const pullErrors: readonly Row[] = [
   },
   { pattern: /^/, next: reachRegistry },
 ]
-
-export const isPullFailure = (reason: string | undefined): boolean =>
-  reason === 'ErrImagePull' || reason === 'ImagePullBackOff'
-
-/** Prints what the last host in line, which is the registry itself, has last answered for this manifest. */
-const lastAnswerScript = (path: string): string =>
-  sh`journalctl --unit containerd --since -10min --output cat | grep 'fetch failed' | grep -E ${`${path}[?"]`} | tail -n 1`
-
-/**
- * The registry's own error behind a "not found". containerd asks the lab's registry and the mirrors first, and prefers
- * their 404 to a request that has failed; only its log has both. Undefined if the registry itself has answered 404.
- */
-export async function readHiddenPullError(nodes: Nodes, pod: Pod): Promise<string | undefined> {
-  const { reason, message = '' } = podState(pod)
-  const [, repository, tag, digest] = /[\w.:-]+\/([\w./-]+)(?::([\w.-]+))?(?:@([\w:]+))?: not found/.exec(message) ?? []
-  if (!isPullFailure(reason) || repository === undefined || !pod.spec.nodeName) return undefined
-  const script = lastAnswerScript(`/${repository}/manifests/${digest ?? tag}`)
-  const answer = await nodes.readOn(pod.spec.nodeName, script).catch(() => undefined)
-  const [, error] = (answer?.is === 'present' && /\berror"?[=:]"((?:[^"\\]|\\.)*)"/.exec(answer.state)) || []
-  return error?.replaceAll(/\\(.)/g, '$1')
-}

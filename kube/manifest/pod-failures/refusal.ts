@@ -43,9 +43,9 @@ export async function findRefusal(reader: ClusterReader, workload: AnyObject): P
   if (!refusal) return undefined
   // Stands for the pods that the workload should have.
   const pod = { ...draft, metadata: { ...workload.metadata, name: `${name}-*`, labels: metadata?.labels }, status: {} }
-  const text = `cannot be created: ${refusal.pattern.exec(answer)?.[0]}`
+  const message = `cannot be created: ${refusal.pattern.exec(answer)?.[0]}`
   return {
     evidence: { pod: pod as unknown as Pod, warnings: [] },
-    cause: { text, next: refusal.next, seconds: 10, isCurable: true },
+    cause: { message, next: refusal.next, seconds: 10, isCurable: true },
   }
 }

@@ -3,8 +3,8 @@ import { conditionOf } from '../../api/objects.ts'
 import { podReadiness, podState } from '../../api/readiness.ts'
 import { mountAdvice, summarizeMountError } from '../../nodes/mount-failure.ts'
 import { parseQuantity } from '../quantity.ts'
-import { type Cause, type Evidence, timeOf } from './evidence.ts'
-import { correctImage, isPullFailure, pullErrors, type Row } from './pull-causes.ts'
+import { type Cause, type Evidence, isPullFailure, timeOf } from './evidence.ts'
+import { correctImage, pullErrors, type Row } from './pull-causes.ts'
 
 const addConfig = 'Add the ConfigMap, Secret or key that the message names, or correct the container.'
 
@@ -112,7 +112,7 @@ function explainMemoryUnit({ pod: { spec } }: Evidence): Cause | undefined {
     const bytes = parseQuantity(limit)
     if (!(bytes > 0 && bytes < leastMemory)) continue
     return {
-      text: `container ${name} has too little memory: its limit of ${limit} means ${bytes} bytes`,
+      message: `container ${name} has too little memory: its limit of ${limit} means ${bytes} bytes`,
       next: `Write \`memory: ${Number.parseFloat(limit ?? '')}Mi\`. The unit m is a thousandth, and is meant for CPUs.`,
       seconds: 0,
     }
@@ -126,7 +126,7 @@ function explainVolume({ pod: { status }, warnings }: Evidence): Cause | undefin
   for (const warning of warnings.toReversed()) {
     const { message = '' } = warning
     const row = volumes.find(({ pattern }) => pattern.test(message))
-    if (row) return { ...row, text: summarizeMountError(message) ?? message, attemptedAt: timeOf(warning) }
+    if (row) return { ...row, message: summarizeMountError(message) ?? message, attemptedAt: timeOf(warning) }
   }
   return undefined
 }
@@ -138,8 +138,8 @@ function explainState({ pod, warnings, pullError }: Evidence): Cause | undefined
     : states.find(({ pattern }) => pattern.test(`${reason}: ${message}`))
   if (!row) return undefined
   const attempts = warnings.filter(warning => row.attempt?.test(warning.message ?? '')).map(timeOf)
-  const text = pullError === undefined ? podReadiness(pod).why : `its image cannot be pulled: ${pullError}`
-  return { ...row, text, ...(row.attempt && { attemptedAt: Math.max(0, ...attempts) }) }
+  const why = pullError === undefined ? podReadiness(pod).why : `its image cannot be pulled: ${pullError}`
+  return { ...row, message: why, ...(row.attempt && { attemptedAt: Math.max(0, ...attempts) }) }
 }
 
 export function explainStart(evidence: Evidence): Cause | undefined {

@@ -198,7 +198,7 @@ export function readManifestFile(path: string): ParsedManifests {
     if (other) return skip(other)
     const message = 'Some characters are not UTF-8, and are replaced as by kubectl; save the file as UTF-8'
     return mergeParsed([
-      { notes: code.includes('\ufffd') ? [{ place: file, message, isWarning: true }] : [] },
+      { notes: code.includes('\ufffd') ? [{ place: file, message, severity: 'warning' }] : [] },
       parseManifests(text, file),
     ])
   } catch (error) {
@@ -245,7 +245,7 @@ export function listDeclaredFolder(root: string): {
   const message = 'Skipped, as by kubectl; rename the file so that it ends in .yaml'
   return {
     entries: all.filter(({ type, path }) => type !== 'file' || isManifestName(basename(path))),
-    notes: files.filter(findMisnamedManifest).map(path => ({ place: showPath(path), message, isWarning: true })),
+    notes: files.filter(findMisnamedManifest).map(path => ({ place: showPath(path), message, severity: 'warning' })),
   }
 }
 

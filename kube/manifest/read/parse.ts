@@ -132,7 +132,7 @@ function findMissingSeparators({ contents }: Document.Parsed, { placeOf }: Sourc
   return kinds.slice(1).map(({ key }, index) => ({
     place: placeOf(Math.min(key.range[0], (pairsOf('apiVersion')[index + 1]?.key ?? key).range[0])),
     message: `the ${kinds[index]?.value} above is not deployed, because this object replaces it. Put a line of --- between them`,
-    isWarning: true,
+    severity: 'warning',
   }))
 }
 

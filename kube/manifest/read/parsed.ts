@@ -1,5 +1,5 @@
 import { relative } from 'node:path'
-import { AndamioError, usageError } from '../../../engine/errors.ts'
+import { AndamioError, type Problem, usageError } from '../../../engine/errors.ts'
 import type { Failure, Json } from '../../../engine/report/events.ts'
 import type { AnyObject } from '../../api/objects.ts'
 
@@ -37,11 +37,10 @@ export interface ParsedObject {
   readonly imageSettings?: readonly (readonly [name: string, value: string])[]
 }
 
-/** Something that the user should know, and that does not stop a run. */
-export interface Note {
+/** Something that the user should know, and that does not stop a run. Without a severity, it only informs. */
+export interface Note extends Omit<Problem, 'next'> {
   readonly place: string
-  readonly message: string
-  readonly isWarning?: true
+  readonly severity?: 'warning'
 }
 
 /** With any mistake the objects are incomplete: nothing may be applied or pruned from them. */

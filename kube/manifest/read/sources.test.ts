@@ -91,7 +91,7 @@ test('warns of each manifest that is skipped for its name', async () => {
   }
   const reading = await readManifests([writeFolder(files)])
   expect(summarize(reading)).toEqual(['a'])
-  const warning = { isWarning: true, message: expect.stringContaining('rename') }
+  const warning = { severity: 'warning', message: expect.stringContaining('rename') }
   expect(reading.notes).toMatchObject(
     ['b.YAML', 'c.yaml.txt'].map(name => ({ ...warning, place: expect.stringContaining(name) })),
   )

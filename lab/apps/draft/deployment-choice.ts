@@ -149,7 +149,9 @@ async function read(
     each => matches.get(each.image)?.find(file => scoreMatch(file, each) > 0 || hasJoinedName(each.image, file)) ?? [],
   )
   const builds = [...new Set(files.map(file => file.name))]
-  const warnings = reading.notes.flatMap(({ place, message, isWarning }) => (isWarning ? `${place}: ${message}` : []))
+  const warnings = reading.notes.flatMap(({ place, message, severity }) =>
+    severity === 'warning' ? `${place}: ${message}` : [],
+  )
   return {
     deployment,
     name,

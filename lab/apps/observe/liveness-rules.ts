@@ -3,7 +3,7 @@ import type { Event, Pod } from '../../../kube/api/objects.ts'
 import { lastTransitionOf } from '../../../kube/manifest/pod-failures/certainty.ts'
 import { secondsOf, timeOf, warningsOf } from '../../../kube/manifest/pod-failures/evidence.ts'
 import { isServing } from '../../../kube/manifest/service-ports.ts'
-import type { Finding } from './problem.ts'
+import type { UnlocatedProblem } from './problem.ts'
 
 /** The time that the kubelet needs to report a probe, or to stop a container. */
 const slackSeconds = 3
@@ -33,7 +33,7 @@ export function examineLiveness(
   warnings: readonly Event[],
   now: number,
   isWaiting: boolean,
-): Finding | undefined {
+): UnlocatedProblem | undefined {
   const failures = warningsOf(pod, warnings).filter(({ message }) => message?.startsWith('Liveness probe failed'))
   const next = "Correct the probe's port and path, or allow the program more time with a `startupProbe`."
   for (const { status, age, firstProbe, shortRun, ...probe } of listUnproven(pod, now)) {

@@ -16,9 +16,9 @@ export interface AppProblem extends Problem {
 }
 
 /** Its message follows the name of its object. */
-export type Finding = Omit<AppProblem, 'object'>
+export type UnlocatedProblem = Omit<AppProblem, 'object'>
 
-export function locate(finding: Finding, { ref, place }: Declared): AppProblem {
+export function locate(finding: UnlocatedProblem, { ref, place }: Declared): AppProblem {
   const object = showRef(ref)
   return { ...finding, object, place, message: `${object} ${finding.message}` }
 }

@@ -31,7 +31,7 @@ import { hasClusterIpOf, isClientOf } from './clients.ts'
 import { findBlocking, findBlockingDns, showPolicies } from './network-policies.ts'
 import { declaredBy, type History, type Observation, servicesOf, type Workload } from './observation.ts'
 import { isRouted } from './ports.ts'
-import { type AppProblem, type Finding, locate } from './problem.ts'
+import { type AppProblem, locate, type UnlocatedProblem } from './problem.ts'
 import { isScaledToZero } from './workload-rules.ts'
 
 interface Case {
@@ -111,7 +111,7 @@ function isOnlyWayIn({ observation, endpoints }: Case): boolean {
 /** Operators create pods that no manifest declares. */
 const operatorSeconds = 120
 
-function examineSelector(found: Case): Finding {
+function examineSelector(found: Case): UnlocatedProblem {
   const { observation, history, service } = found
   const { lab, app, catalog, pods, now } = observation
   const [unready] = podsOf(service, pods).filter(({ status }) => status.phase !== 'Succeeded')
@@ -168,7 +168,7 @@ const unknownSeconds = 10
 /** A replica may be a standby that never listens. */
 const replicaSeconds = 60
 
-function examinePorts(found: Case): Finding | undefined {
+function examinePorts(found: Case): UnlocatedProblem | undefined {
   const { observation, history, service, ports, endpoints } = found
   const { lab, app, listeners, now } = observation
   // Clients of a headless Service connect to any port of its pods.
@@ -252,7 +252,7 @@ function mayStillOpen(pod: Pod, { observation, ports }: Case, history: History):
 }
 
 /** A policy may be meant to block some of the workloads that have the address, so it must block all. */
-function examinePolicies(found: Case): Finding | undefined {
+function examinePolicies(found: Case): UnlocatedProblem | undefined {
   const { observation, declared, ports, endpoints } = found
   if (observation.policies.length === 0) return undefined
   const blocks = listClients(found).map(client => {

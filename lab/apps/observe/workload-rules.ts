@@ -12,7 +12,7 @@ import { isServing } from '../../../kube/manifest/service-ports.ts'
 import { statusOf } from '../../../kube/manifest/status.ts'
 import { examineLiveness } from './liveness-rules.ts'
 import { busyStartSeconds, type History, type Observation, type Workload } from './observation.ts'
-import { type AppProblem, type Finding, locate } from './problem.ts'
+import { type AppProblem, locate, type UnlocatedProblem } from './problem.ts'
 
 export function findWorkloadProblems(observation: Observation, history: History | undefined): readonly AppProblem[] {
   const rankOf = ({ failure }: Workload): number => (failure ? rankFailure(failure) : Number.MAX_SAFE_INTEGER)
@@ -24,7 +24,11 @@ export function findWorkloadProblems(observation: Observation, history: History 
     })
 }
 
-function examine(workload: Workload, observation: Observation, history: History | undefined): Finding | undefined {
+function examine(
+  workload: Workload,
+  observation: Observation,
+  history: History | undefined,
+): UnlocatedProblem | undefined {
   const { lab, app } = observation
   const { declared, live, pods, failure, reasons = [] } = workload
   const isJob = declared.ref.kind === 'Job'

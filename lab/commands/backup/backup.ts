@@ -108,8 +108,8 @@ async function backUp(run: Run, options: BackupOptions): Promise<void> {
   requireFreeSpace('this machine', file, bytes, await freeBytesAt(file))
   const gaps = [...missing]
   if (hasVolumes && (isEmpty || isCorrupt)) {
-    const why = isEmpty ? 'etcd has started empty' : 'etcd has the alarm CORRUPT'
-    gaps.push({ what: "the cluster's objects", why, next: 'Keep your earlier backups.' })
+    const message = isEmpty ? 'etcd has started empty' : 'etcd has the alarm CORRUPT'
+    gaps.push({ what: "the cluster's objects", message, next: 'Keep your earlier backups.' })
   }
 
   // Filled while the sections are packed, before the archive's index is written.
@@ -194,7 +194,7 @@ function describeGaps(gaps: readonly Gap[], file: string | undefined): Failure {
   return {
     code: 'backup-incomplete',
     message: `The backup ${file ? 'lacks' : 'would lack'} ${lacks}`,
-    cause: gaps.map(({ what, why }) => `${what}: ${why}`).join('\n'),
+    cause: gaps.map(({ what, message }) => `${what}: ${message}`).join('\n'),
     next: [...new Set(gaps.map(({ next }) => next)), ...(file ? [`All else is in ${quote(file)}.`] : [])].join('\n'),
   }
 }

@@ -1,5 +1,5 @@
 // Compares what the cluster's workloads need with what a backup saves.
-import { AndamioError } from '../../../engine/errors.ts'
+import { AndamioError, type Problem } from '../../../engine/errors.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { retiredHosts } from '../../../engine/play/steps/hosts.ts'
 import { isWithin } from '../../../engine/resources/prerequisites.ts'
@@ -9,11 +9,9 @@ import { type DataUse, listDataUses } from '../../../kube/backup/objects.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import { addressOf, contains, nfsExportOf, type Volume } from './common.ts'
 
-/** Something that a restore needs, and that a backup lacks or may have in a damaged state. */
-export interface Gap {
+/** Something that a restore needs, and that a backup lacks or may have in a damaged state. Its message says why. */
+export interface Gap extends Problem {
   readonly what: string
-  readonly why: string
-  readonly next: string
 }
 
 interface Coverage {
@@ -32,8 +30,8 @@ export async function findCoverage(run: Run, saved: readonly Volume[]): Promise<
     uses = api.is === 'absent' ? [] : await listDataUses(expectPresent(api, 'The cluster').reader)
   } catch (error) {
     if (!(error instanceof AndamioError)) throw error
-    const why = 'the API does not answer, so they could not be listed'
-    const gap = { what: 'any hostPath folders', why, next: 'Repair the cluster, and back up again.' }
+    const message = 'the API does not answer, so they could not be listed'
+    const gap = { what: 'any hostPath folders', message, next: 'Repair the cluster, and back up again.' }
     return { folders: [], gaps: [gap], external: [] }
   }
   const running = [...run.hosts.found].flatMap(([host, { is }]) => (is === 'running' ? host : []))
@@ -55,7 +53,7 @@ export async function findCoverage(run: Run, saved: readonly Volume[]): Promise<
   )
   const ofDrivers = uses.flatMap(({ type, path, user }) =>
     type === 'csi'
-      ? { what: user, why: `only ${path} can read it`, next: "Save it with that driver's own tools." }
+      ? { what: user, message: `only ${path} can read it`, next: "Save it with that driver's own tools." }
       : [],
   )
   return {
@@ -84,7 +82,7 @@ async function inspectHost(run: Run, host: string, uses: readonly DataUse[]): Pr
     gaps: choices.flatMap(({ path, ...choice }) => {
       const readOnly = persistent.includes(path) ? '' : ', or mount the path with readOnly: true'
       const next = `Give the workload a folder of its own, such as /srv/data${readOnly}.`
-      return 'why' in choice ? { what: `${host}:${path} of ${userOf(path)}`, why: choice.why, next } : []
+      return 'why' in choice ? { what: `${host}:${path} of ${userOf(path)}`, message: choice.why, next } : []
     }),
     external: choices.flatMap(choice =>
       choice.is === 'on NFS' && !isInExport(run, choice.share.replace(/.*?:(?=\/)/, ''))

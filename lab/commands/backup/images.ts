@@ -29,10 +29,10 @@ export async function findLoadedImages(run: Run): Promise<{ images: readonly Loa
     what: `the image ${name}`,
     ...(isRunning
       ? {
-          why: "the lab's registry has lost it",
+          message: "the lab's registry has lost it",
           next: `Build or load it again, or run: ${commandFor(run.lab, 'image', 'remove', name)}`,
         }
-      : { why: "the registry's host is not running", next: `Start it: ${commandFor(run.lab, 'up')}` }),
+      : { message: "the registry's host is not running", next: `Start it: ${commandFor(run.lab, 'up')}` }),
   })
   return {
     images: images.filter(image => isStored(links, image)),

@@ -30,7 +30,7 @@ async function packWith(
   const reach = run.reach()
   vi.spyOn(run, 'reach').mockReturnValue({ ...reach, readOn: async () => present('/pod') })
   const gaps: string[] = []
-  await packVolume(run, { host: 'nfs', path, diskBytes }, archiveBytes, ({ why }) => gaps.push(why)).next()
+  await packVolume(run, { host: 'nfs', path, diskBytes }, archiveBytes, ({ message }) => gaps.push(message)).next()
   return { gaps, copy: exec.mock.calls.map(([script]) => script).find(script => script.includes('refresh_copy')) }
 }
 

@@ -33,7 +33,7 @@ export async function findRetiredFolders(run: Run): Promise<{ folders: readonly 
     .filter(host => !running.includes(host))
     .map(what => ({
       what,
-      why: 'it has left the inventory and is not running',
+      message: 'it has left the inventory and is not running',
       next: 'Add it back, and run up first.',
     }))
   return { folders: (await Promise.all(folders)).flat(), gaps }
@@ -52,11 +52,11 @@ export async function* packVolume(
 ): AsyncGenerator<Buffer> {
   const { host, path, diskBytes } = volume
   const on = await run.hosts.writer(host)
-  const report = (why: string, next: string): void =>
-    onInconsistent({ what: `a consistent copy of ${showFolder(volume)}`, why, next })
+  const report = (message: string, next: string): void =>
+    onInconsistent({ what: `a consistent copy of ${showFolder(volume)}`, message, next })
   function reportChanges(paths: readonly string[]): void {
-    const why = `${truncateList(paths, 5).join(', ')} changed while being read`
-    if (paths.length > 0) report(why, 'Stop what writes there, and back up again.')
+    const message = `${truncateList(paths, 5).join(', ')} changed while being read`
+    if (paths.length > 0) report(message, 'Stop what writes there, and back up again.')
   }
   const writers = await findWriters(run, volume)
   const machineWithoutSpace = writers.length > 0 ? await findFullDisk(run, on, diskBytes, archiveBytes) : undefined

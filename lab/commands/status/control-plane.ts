@@ -20,10 +20,11 @@ import { type Component, components, type NodePaths, nodePaths } from '../../../
 import { type Files, parseFiles, readerOf } from '../../../kube/nodes/target.ts'
 import { systemsIn } from '../../inventory/lab-systems.ts'
 
-export interface Finding {
+/** A line of `status`, which may also say that all is well. */
+export interface ControlPlaneLine {
   readonly text: string
   readonly data: Readonly<Record<string, Json>>
-  /** Describes the problem, if this finding makes the lab unhealthy. */
+  /** Describes the problem, if it makes the lab unhealthy. */
   readonly trouble?: string | undefined
 }
 
@@ -181,14 +182,14 @@ export async function readExpiries(run: Run): Promise<readonly Expiry[]> {
 }
 
 /** Processes, etcd's quorum and alarm, certificates. */
-export const controlPlaneFindings = ({ hosts, members, alarm, expiries }: Evidence): readonly Finding[] => [
+export const controlPlaneFindings = ({ hosts, members, alarm, expiries }: Evidence): readonly ControlPlaneLine[] => [
   ...processFindings(hosts),
   ...(members ? [etcdFinding(members)] : []),
   ...(alarm ? [{ text: `ETCD  alarm ${alarm}`, data: { alarm }, trouble: alarmFailures[alarm].message }] : []),
   ...expiryFindings({ hosts, expiries }),
 ]
 
-const processFindings = (hosts: readonly HostEvidence[]): readonly Finding[] =>
+const processFindings = (hosts: readonly HostEvidence[]): readonly ControlPlaneLine[] =>
   hosts.flatMap(({ host, stopped }) =>
     stopped.map(({ name: component }) => {
       const trouble = `${component} is not running on ${host}`
@@ -196,7 +197,7 @@ const processFindings = (hosts: readonly HostEvidence[]): readonly Finding[] =>
     }),
   )
 
-function etcdFinding(members: readonly EtcdMember[]): Finding {
+function etcdFinding(members: readonly EtcdMember[]): ControlPlaneLine {
   const healthy = members.filter(({ isHealthy }) => isHealthy).length
   const quorum = hasQuorum(members)
   const health = `${quorum ? '' : 'no quorum: '}${describeHealth(members)}`
@@ -207,7 +208,7 @@ function etcdFinding(members: readonly EtcdMember[]): Finding {
 export function expiryFindings(
   { hosts, expiries }: Pick<Evidence, 'hosts' | 'expiries'>,
   now = new Date(),
-): readonly Finding[] {
+): readonly ControlPlaneLine[] {
   const [next] = hosts
     .flatMap(({ host, files }) => [nextExpiry(files, nodePaths()) ?? []].flat().map(expiry => ({ host, ...expiry })))
     .concat(expiries.map(expiry => ({ host: 'this machine', ...expiry })))

@@ -17,7 +17,7 @@ import { newestBackup } from '../backup/history.ts'
 import { type Apps, addAppCauses, readApps } from './apps.ts'
 import { apiServerCauses, type Cause, type ClusterObjects, hostCauses, objectCauses } from './causes.ts'
 
-import { controlPlaneFindings, type Evidence, type Finding, readEvidence } from './control-plane.ts'
+import { type ControlPlaneLine, controlPlaneFindings, type Evidence, readEvidence } from './control-plane.ts'
 import { diskCauses } from './disks.ts'
 import { type LostNode, readLostNodes } from './lost-nodes.ts'
 import type { Outages } from './outages.ts'
@@ -42,7 +42,7 @@ interface UnreadableCluster {
 
 export interface LabState {
   readonly seen: ObservedCluster | UnreadableCluster
-  readonly findings: readonly Finding[]
+  readonly findings: readonly ControlPlaneLine[]
   readonly firewalls: readonly Failure[]
   readonly causes: readonly Cause[]
   readonly verdicts: readonly Verdict[]

@@ -218,7 +218,7 @@ test('a pod that waits for its node says so', () => {
   const template = fieldAt(withFileNode(web, 'worker2'), ['spec', 'template']) as object
   const pod = { ...template, status: { phase: 'Pending', conditions } } as unknown as Pod
   expect(findCause({ pod, warnings: [], crash: undefined })).toMatchObject({
-    text: expect.stringContaining('waits for worker2, which has the files'),
+    message: expect.stringContaining('waits for worker2, which has the files'),
     next: expect.stringContaining('kubectl uncordon worker2'),
   })
 })
