@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { Job, Pod, Service } from '../../api/objects.ts'
+import type { Job, Node, Pod, Service } from '../../api/objects.ts'
 import { service, withMetadata } from '../testing/objects.ts'
 import { at, crashed, podOf, running, warning } from '../testing/pods.ts'
 import { findCause } from './cause.ts'
@@ -33,6 +33,21 @@ test('a crash from before the run is not certain, because the run may have cured
       { now: 401, pods: [crashAt(400)] },
     ]),
   ).toEqual([false, false, true])
+})
+
+test.each([
+  ['node.kubernetes.io/unreachable', false],
+  ['node.kubernetes.io/not-ready', false],
+  ['node.kubernetes.io/unschedulable', true],
+])('whether a crash is certain while a node has the taint %s', (key, isCertain) => {
+  const nodes = [{ spec: { taints: [{ key, effect: 'NoSchedule' }] } }] as unknown as Node[]
+  expect(
+    decide([
+      { now: 10, pods: [crashAt(9)], nodes },
+      { now: 100, pods: [crashAt(99)], nodes },
+      { now: 200, pods: [crashAt(199)] },
+    ]),
+  ).toEqual([false, isCertain, true])
 })
 
 test('what nothing can cure is certain at once, although a database is starting', () => {
