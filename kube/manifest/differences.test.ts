@@ -45,3 +45,39 @@ test("shows a Secret's data as keyed digests, which do not allow testing guesses
   expect(textOf(secret('b2xk'))).toContain(`password: ${digest('b2xk')}\n`)
   expect(digest('b2xk')).toMatch(/^hmac-sha256:/)
 })
+
+const withContainer = (container: object) => object({ spec: { containers: [{ name: 'web', ...container }] } })
+
+test.each<[string, (password: string) => AnyObject]>([
+  ['a variable', value => withContainer({ env: [{ name: 'DB_PASSWORD', value }] })],
+  ['a key of several lines', key => withContainer({ env: [{ name: 'API_KEY', value: `a\n${key}\n` }] })],
+  ['a URL', password => withContainer({ env: [{ name: 'DB', value: `postgres://ana:${password}@db` }] })],
+  ['options in a variable', password => withContainer({ env: [{ name: 'ARGS', value: `--requirepass ${password}` }] })],
+  ['arguments', password => withContainer({ command: ['redis-server', '--requirepass'], args: [password] })],
+  ['a script', password => withContainer({ command: ['sh', '-c', `cd /data\nmysql -p${password} <a.sql`] })],
+  ['a probe', password => withContainer({ livenessProbe: { exec: { command: ['redis-cli', '-a', password] } } })],
+  ['a header', token => object({ spec: { httpHeaders: [{ name: 'Authorization', value: `Bearer ${token}` }] } })],
+  ['a ConfigMap', password => object({ kind: 'ConfigMap', data: { DB_PASSWORD: password } })],
+  [
+    "kubectl's copy",
+    value => {
+      const copy = JSON.stringify(withContainer({ env: [{ name: 'DB_PASSWORD', value }] }))
+      return object({ metadata: { annotations: { 'kubectl.kubernetes.io/last-applied-configuration': copy } } })
+    },
+  ],
+])('a password in %s shows only that it changes', (_, create) => {
+  const [before, after] = [create('hunter2'), create('hunter3')]
+  const changes = differences(before, after)
+  expect(changes).toHaveLength(1)
+  expect(JSON.stringify([changes, textOf(before), textOf(after)])).not.toContain('hunter')
+  expect(differences(before, create('hunter2'))).toEqual([])
+})
+
+test('the values beside a password, and references to one, are shown', () => {
+  const env = [
+    { name: 'PASSWORD_FILE', value: '/run/password' },
+    { name: 'URL', value: 'postgres://ana:$(PASSWORD)@db' },
+  ]
+  const text = textOf(withContainer({ env, args: ['-c', 'cd /data\napp --password hunter2'] }))
+  expect(text).toMatch(/cd \/data\n +hmac-sha256:.*\/run\/password.*ana:\$\(PASSWORD\)@db/s)
+})

@@ -6,8 +6,9 @@ import { keepsOwnNames, namedAtAnnotation, withBuilds } from './built-images.ts'
 import { revisionAnnotation } from './desired.ts'
 import { withField } from './normalize.ts'
 import { hasSuppliedValues } from './ownership.ts'
+import { withoutPasswords } from './passwords.ts'
 
-/** An object as YAML for diffs, without the API server's own fields, and with hashes in place of a Secret's data. */
+/** An object as YAML for diffs, without the API server's own fields, and with keyed digests in place of secret values. */
 export function textOf(object: AnyObject): string {
   const walk = (value: Json, path: string): Json => {
     if (value === null || typeof value !== 'object') return shownValue(object, path, value)
@@ -19,7 +20,7 @@ export function textOf(object: AnyObject): string {
       fields.flatMap(([name, at, part]) => (isServerField(at) ? [] : [[name, walk(part as Json, at)]])),
     )
   }
-  return stringify(walk(withoutRecords(object), ''), { lineWidth: 0, sortMapEntries: true })
+  return stringify(walk(toShown(object), ''), { lineWidth: 0, sortMapEntries: true })
 }
 
 /** A leaf of an object that changes; null stands for a missing one. */
@@ -48,8 +49,8 @@ export function differences(live: AnyObject, next: AnyObject): readonly Differen
 }
 
 /** Where an edit changes the image's reference, the annotation of its build only repeats that. */
-const withoutRecords = (object: AnyObject): Json =>
-  withoutRevision(keepsOwnNames(object) ? object : withBuilds(object, new Map()))
+const toShown = (object: AnyObject): Json =>
+  withoutPasswords(withoutRevision(keepsOwnNames(object) ? object : withBuilds(object, new Map())))
 
 /** These annotations are noise in a diff: they only count or date changes, which the diff already shows. */
 function withoutRevision(object: AnyObject): Json {
@@ -59,11 +60,11 @@ function withoutRevision(object: AnyObject): Json {
 
 const isServerField = (path: string): boolean => serverFields.has(path)
 
-/** Value of a leaf in reports: data of a Secret or an env file as a keyed digest, also in kubectl's annotation. */
+/** Value of a leaf in reports: data of a Secret or an env file as a keyed digest, and so is kubectl's copy of any object. */
 const shownValue = (object: AnyObject, path: string, value: Json): Json =>
-  (object.kind === 'Secret' || hasSuppliedValues(object)) &&
   value !== null &&
-  /^(data|stringData)\.|last-applied-configuration$/.test(path)
+  (path.endsWith('last-applied-configuration') ||
+    ((object.kind === 'Secret' || hasSuppliedValues(object)) && /^(data|stringData)\./.test(path)))
     ? secretDigest(JSON.stringify(value))
     : value
 
@@ -77,7 +78,7 @@ function leaves(object: AnyObject): ReadonlyMap<string, Json> {
       for (const [name, part] of parts)
         walk(part, name.startsWith('[') || path === '' ? path + name : `${path}.${name}`)
   }
-  walk(withoutRecords(object), '')
+  walk(toShown(object), '')
   return found
 }
 

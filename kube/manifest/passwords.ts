@@ -1,5 +1,7 @@
 /** Which variables, options and parts of a URL hold a secret value. engine/archive/secret-files.ts has the files. */
+import type { Json } from '../../engine/report/events.ts'
 import { maskUrls } from '../../engine/shell/redact.ts'
+import { secretDigest } from '../../engine/shell/secret.ts'
 
 /** `DB_PASS`, `PGPASSWORD`, `secretKeyBase`; but not `BYPASS_CACHE`, `PASSWORD_FILE`, or a key that can be issued again. */
 export function isPasswordKey(key: string): boolean {
@@ -65,3 +67,33 @@ export const maskPasswordsIn = (text: string): string =>
     .replace(/(--([\w.-]+)[= ])([^\s"\\\]-][^\s"\\\]]*)/g, (whole, option, name, value) =>
       isSecretName(name) && secretsOf(name, value).length > 0 ? `${option}***` : whole,
     )
+
+/**
+ * An object as plans and diffs show it: each line that holds a secret value is a keyed digest, so a change still shows.
+ * Those are in variables, headers, command lines, a ConfigMap's data, and the URLs and connection strings of any field.
+ */
+export function withoutPasswords(value: Json, isData = false): Json {
+  if (typeof value === 'string') return hide(value, passwordsIn(value))
+  if (value === null || typeof value !== 'object') return value
+  if (Array.isArray(value)) return value.map((item: Json) => withoutPasswords(item))
+  const fields = value as Readonly<Record<string, Json>>
+  const { name, kind, command, args } = fields
+  const inCommand = secretsInCommand([command, args].filter(Array.isArray).flat().map(String))
+  function show(key: string, part: Json): Json {
+    if (inCommand.length > 0 && (key === 'command' || key === 'args') && Array.isArray(part))
+      return part.map((word: Json) => (typeof word === 'string' ? hide(word, inCommand) : word))
+    if (typeof part !== 'string') return withoutPasswords(part, kind === 'ConfigMap' && key === 'data')
+    if (key === 'value' && typeof name === 'string')
+      return hide(part, [...secretsOf(name, part), ...secretsInCommand([`${name}: ${part}`])])
+    return hide(part, isData ? secretsOf(key, part) : passwordsIn(part))
+  }
+  return Object.fromEntries(Object.entries(fields).map(([key, part]) => [key, show(key, part)]))
+}
+
+/** Replaces whole lines: a mask within a word such as `postgres` would give the value away. */
+function hide(text: string, found: readonly string[]): string {
+  const secrets = found.filter(secret => secretsOf('password', secret).length > 0 && text.includes(secret))
+  if (secrets.length === 0) return text
+  if (secrets.some(secret => secret.includes('\n'))) return secretDigest(text)
+  return text.replace(/[^\n]+/g, line => (secrets.some(secret => line.includes(secret)) ? secretDigest(line) : line))
+}
