@@ -12,7 +12,18 @@ import { explainStart } from './start-causes.ts'
 export const findCause = (evidence: Evidence): Cause | undefined =>
   evidence.crash
     ? explainCrash(evidence, evidence.crash)
-    : (nameFileNode(evidence.pod, explainStart(evidence)) ?? explainProbe(evidence))
+    : (explainInit(evidence) ?? nameFileNode(evidence.pod, explainStart(evidence)) ?? explainProbe(evidence))
+
+/** It may be a long migration, so the failure never becomes certain. */
+function explainInit({ initContainer }: Evidence): Cause | undefined {
+  if (!initContainer) return undefined
+  return {
+    message: `init container ${initContainer} has not finished`,
+    next: "If it waits for a server, compare the address in its command with the name and the ports of that server's Service.",
+    isCurable: true,
+    warnAfterSeconds: 20,
+  }
+}
 
 /** The scheduler blames a node selector, which the user has not written. */
 function nameFileNode(pod: Pod, cause: Cause | undefined): Cause | undefined {
@@ -55,4 +66,9 @@ export const describeFailure = ({ evidence, cause }: PodFailure): string =>
   `pod ${evidence.pod.metadata.name}: ${cause.message}`
 
 /** Lowest first: a failure that nothing can cure may be the cause of the others, and so may one that is no crash. */
-export const rankFailure = ({ evidence, cause }: PodFailure): number => (cause.isCurable ? (evidence.crash ? 2 : 1) : 0)
+export function rankFailure({ evidence, cause }: PodFailure): number {
+  if (!cause.isCurable) return 0
+  // An init container mostly waits for another workload.
+  if (evidence.initContainer) return 3
+  return evidence.crash ? 2 : 1
+}

@@ -92,7 +92,9 @@ export interface Evidence {
   /** About the pod and its claims, oldest first. */
   readonly warnings: readonly Event[]
   readonly crash?: Crash | undefined
-  /** The end of the log of the run that crashed, or of the container that fails its probe. */
+  /** An init container that has been running for a while. */
+  readonly initContainer?: string | undefined
+  /** The end of the log of the run that crashed, of that init container, or of the container that fails its probe. */
   readonly log?: string
   /** Read only for a pod that fails its readiness probe. */
   readonly listeners?: Listeners | undefined
@@ -161,6 +163,15 @@ export function findFailedProbe({ spec, status }: Pod, warnings: readonly Event[
   return container?.readinessProbe && message ? { container, message, startedAt } : undefined
 }
 
+/** The init container that holds up the pod. A sidecar keeps running, and does not count. */
+export function findWaitingInitContainer({ spec, status }: Pod, now: number): string | undefined {
+  const isSidecar = (name: string) => spec.initContainers?.some(each => each.name === name && each.restartPolicy)
+  return status.initContainerStatuses?.find(
+    ({ name, state }) =>
+      state?.running && !isSidecar(name) && now - secondsOf(state.running.startedAt) >= settleSeconds,
+  )?.name
+}
+
 export async function readEvidence(reader: ClusterReader, nodes: Nodes, pod: Pod, now: number): Promise<Evidence> {
   const crash = findCrash(pod, now)
   const warnings = warningsOf(pod, await listWarnings(reader, pod.metadata.namespace))
@@ -170,6 +181,8 @@ export async function readEvidence(reader: ClusterReader, nodes: Nodes, pod: Pod
   }
   const pullError = await readHiddenPullError(nodes, pod)
   if (pullError !== undefined) return { pod, warnings, pullError }
+  const initContainer = findWaitingInitContainer(pod, now)
+  if (initContainer) return { pod, warnings, initContainer, log: await readLog(reader, pod, initContainer) }
   const probe = findFailedProbe(pod, warnings)
   // Most programs fail their first probes.
   if (!probe || now - probe.startedAt < settleSeconds) return { pod, warnings }
@@ -239,10 +252,20 @@ export function lastWords(container: string, log: string): readonly string[] {
 }
 
 /** The container's own last words; without any, the last warning. */
-export function quoteEvidence({ pod, warnings, crash, log = '', pullError }: Evidence): readonly string[] {
+export function quoteEvidence({
+  pod,
+  warnings,
+  crash,
+  initContainer,
+  log = '',
+  pullError,
+}: Evidence): readonly string[] {
   // The warnings repeat the wrong "not found".
   if (pullError !== undefined) return []
-  const words = lastWords(crash?.container ?? findFailedProbe(pod, warnings)?.container.name ?? '', log)
+  const words = lastWords(
+    crash?.container ?? initContainer ?? findFailedProbe(pod, warnings)?.container.name ?? '',
+    log,
+  )
   return words.length > 0
     ? words
     : warnings.slice(-1).map(({ reason, message = '' }) => clip(`event ${reason}: ${message.trim()}`, 220))

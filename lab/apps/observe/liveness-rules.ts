@@ -11,6 +11,9 @@ const slackSeconds = 3
 /** A run does not wait longer than this for the first probe of a container. */
 const longestDelaySeconds = 75
 
+/** The kubelet limits the events of a pod. From this many failures on, it may report no further ones. */
+const maxReportedFailures = 12
+
 /** The containers that their liveness probe would not yet have restarted, had it failed from the start. */
 export function listUnproven(pod: Pod, now: number) {
   const { containers, terminationGracePeriodSeconds = 30 } = pod.spec
@@ -41,18 +44,24 @@ export function examineLiveness(
     const last = own.at(-1)
     const { startedAt, finishedAt, exitCode = 1, reason } = status.lastState?.terminated ?? {}
     const wasStopped = [0, 137, 143].includes(exitCode) && reason !== 'OOMKilled'
-    if (last && wasStopped && status.restartCount > 1 && secondsOf(finishedAt) - secondsOf(startedAt) <= shortRun)
+    const wasShort = secondsOf(finishedAt) - secondsOf(startedAt) <= shortRun
+    const count = own.reduce((sum, { count = 1 }) => sum + count, 0)
+    // `restartCount` also has the restarts of the node, as by `stop` and `restore`.
+    const isRepeated = status.restartCount > 1 && count >= Math.min(2 * probe.failureThreshold, maxReportedFailures)
+    const awaitsProbe = isWaiting && age < firstProbe && firstProbe <= longestDelaySeconds
+    const hasNotFailedSince = last !== undefined && timeOf(last) < now - age && count < maxReportedFailures
+    const mayHaveRecovered = hasNotFailedSince && (age >= firstProbe || awaitsProbe)
+    if (last && wasStopped && wasShort && isRepeated && !mayHaveRecovered)
       return {
         message: 'keeps being restarted',
         pod,
         cause: `pod ${pod.metadata.name}: container ${status.name} is restarted by its probe: ${last.message?.trim()}`,
         next,
       }
-    const count = own.reduce((sum, { count = 1 }) => sum + count, 0)
     // The kubelet sends no probe to a container that it is stopping.
     const pause = count >= probe.failureThreshold ? probe.stopSeconds : 0
     const isFailing = last !== undefined && now - timeOf(last) <= probe.periodSeconds + slackSeconds + pause
-    if (isWaiting && (isFailing || (age < firstProbe && firstProbe <= longestDelaySeconds)))
+    if (awaitsProbe || (isWaiting && isFailing))
       return {
         message: 'has yet to pass its liveness probe',
         ...(last?.message && { cause: last.message.trim() }),

@@ -5,7 +5,7 @@ import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import type { AnyObject, Pod, Service } from '../../../kube/api/objects.ts'
 import { Catalog } from '../../../kube/manifest/catalog.ts'
 import { findCause } from '../../../kube/manifest/pod-failures/cause.ts'
-import { findCrash } from '../../../kube/manifest/pod-failures/evidence.ts'
+import { findCrash, findWaitingInitContainer } from '../../../kube/manifest/pod-failures/evidence.ts'
 import { podTemplatePath } from '../../../kube/manifest/references.ts'
 import type { Listeners } from '../../../kube/manifest/service-ports.ts'
 import { isAwaited } from '../../../kube/manifest/status.ts'
@@ -51,7 +51,13 @@ function observationOf(scene: Scene): Observation {
       const pod = pods[name] === undefined && kind === 'Deployment' ? podOf(name, running(1)) : pods[name]
       const count = pod?.status.containerStatuses?.[0]?.ready ? 1 : 0
       const counts = { observedGeneration: 1, updatedReplicas: count, availableReplicas: count, readyReplicas: count }
-      const evidence = pod && { pod, warnings: [], crash: findCrash(pod, now), log }
+      const evidence = pod && {
+        pod,
+        warnings: [],
+        crash: findCrash(pod, now),
+        initContainer: findWaitingInitContainer(pod, now),
+        log,
+      }
       const cause = evidence ? findCause(evidence) : undefined
       const failure = evidence && cause ? { evidence, cause } : undefined
       return {
@@ -149,6 +155,13 @@ const stopped = (restartCount: number, startedAt = 920): Scene => ({
   liveness: [955, 6],
   now: 1000,
 })
+function initializing(restartPolicy?: string): Pod {
+  const { spec, status, ...pod } = podOf('web', { state: { waiting: { reason: 'PodInitializing' } } })
+  const initContainerStatuses = podOf('web', { ...running(1, false), name: 'wait' }).status.containerStatuses
+  const initContainers = [{ name: 'wait', restartPolicy }]
+  return { ...pod, spec: { ...spec, initContainers }, status: { ...status, initContainerStatuses } } as Pod
+}
+
 const announcer = (address: string, more: Partial<Scene> = {}): Scene => {
   const env = [{ name: 'NODE', valueFrom: { fieldRef: { fieldPath: 'status.hostIP' } } }]
   const server = deployment('web', { container: { args: [address, '30001'], env } })
@@ -184,6 +197,28 @@ test.each<[string, Scene, RegExp]>([
     /app=wbe matches no pod.*`{ app: web }`/s,
   ],
   ['a liveness probe that never passes', stopped(2), /restarted by its probe: .*404/],
+  ['a liveness probe that fails again', { ...stopped(2), liveness: [1000, 7], now: 1005 }, /keeps being restarted/],
+  [
+    'a liveness probe whose events are throttled',
+    { ...stopped(9), liveness: [955, 25], now: 1005 },
+    /keeps being restarted/,
+  ],
+  [
+    'an init container that waits',
+    { objects: [web], pods: { web: initializing() }, log: 'waiting for database' },
+    /init container wait has not finished.*log wait: waiting for database/s,
+  ],
+  ['a sidecar that is starting', { objects: [web], pods: { web: initializing('Always') } }, /has no ready pod/],
+  [
+    'a database that is not ready, before its client that crashes',
+    { objects: withDb, pods: { web: podOf('web', crashed()), db: podOf('db', running(1, false)) } },
+    /does not work: Deployment default\/db has no ready pod/,
+  ],
+  [
+    'a client that nothing can cure, before its database',
+    { objects: withDb, pods: { web: podOf('web', crashed({ reason: 'OOMKilled' })), db: podOf('db', crashed()) } },
+    /does not work: Deployment default\/web/,
+  ],
   ['an announced address of another cluster', announcer('44.1.2.3'), /`replace: { 44.1.2.3: public }`/],
   ['an announced node behind forward', announcer('$(NODE)', { isForwarded: true }), /NODE\) 30001: public/],
   [
@@ -261,6 +296,9 @@ test.each<[string, Scene]>([
   ['a leftover Service', { objects: [web, exposed, service('old'), service('older', 30002)] }],
   ['a leftover NodePort beside an Ingress', { objects: [web, service('web'), ingress('web'), service('old', 30002)] }],
   ['one restart by a liveness probe', stopped(1)],
+  ['one restart by a liveness probe after two of its node', { ...stopped(3), liveness: [955, 3] }],
+  ['a liveness probe that has passed since its restarts', { ...stopped(2), now: 1005 }],
+  ['a Job whose init container runs', { objects: [job('web')], pods: { web: initializing() } }],
   ['a liveness probe that has ended a long run', stopped(2, 100)],
   ['an announced address that is kept', announcer('44.1.2.3', { announcing: { knownTexts: ['44.1.2.3'] } })],
   ['an announced node that this machine reaches', announcer('$(NODE)')],
@@ -416,4 +454,14 @@ test("an address in a Dockerfile's CMD fails the app, unless the inventory repla
     { cause: '44.1.2.3 is no address of this lab', place: expect.stringMatching(/Dockerfile:2$/) },
   ])
   expect(verdictWith(['44.1.2.3']).state).toBe('works')
+})
+
+test('a run does not blame a restarted container before its next probe, nor while its database may start', () => {
+  expect(judge(observationOf(stopped(2)), history()).state).toBe('starting')
+  const failingAgain: Scene = { ...stopped(2), objects: withDb, liveness: [1000, 7], now: 1005 }
+  const states = [running(1, false), running(1)].map(status => {
+    const pods = { ...failingAgain.pods, db: podOf('db', status) }
+    return judge(observationOf({ ...failingAgain, pods }), history()).state
+  })
+  expect(states).toEqual(['starting', 'fails'])
 })

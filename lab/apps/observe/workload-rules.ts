@@ -1,4 +1,5 @@
 /** An app fails if a workload has no ready pod, a rollout is stuck, a Job has failed, or a container keeps crashing. */
+
 import { isError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Pod } from '../../../kube/api/objects.ts'
@@ -8,21 +9,42 @@ import { describeFailure, type PodFailure, rankFailure } from '../../../kube/man
 import { startOf } from '../../../kube/manifest/pod-failures/certainty.ts'
 import { quoteEvidence, settleSeconds } from '../../../kube/manifest/pod-failures/evidence.ts'
 import { stringsAt } from '../../../kube/manifest/references.ts'
+import { selects } from '../../../kube/manifest/selectors.ts'
 import { isServing } from '../../../kube/manifest/service-ports.ts'
 import { statusOf } from '../../../kube/manifest/status.ts'
+import { isClientOf } from './clients.ts'
 import { examineLiveness } from './liveness-rules.ts'
 import { busyStartSeconds, type History, type Observation, type Workload } from './observation.ts'
 import { type AppProblem, locate, type UnlocatedProblem } from './problem.ts'
 
 export function findWorkloadProblems(observation: Observation, history: History | undefined): readonly AppProblem[] {
   const rankOf = ({ failure }: Workload): number => (failure ? rankFailure(failure) : Number.MAX_SAFE_INTEGER)
-  return observation.workloads
+  const found = observation.workloads
     .toSorted((one, other) => rankOf(one) - rankOf(other))
     .flatMap(workload => {
       const finding = examine(workload, observation, history)
-      return finding ? locate(finding, workload.declared) : []
+      return finding ? { workload, problem: locate(finding, workload.declared) } : []
     })
+  const failing = found.filter(({ problem }) => isError(problem))
+  const needs = (client: Workload, server: Workload): boolean => isClientOfWorkload(client, server, observation)
+  return found
+    .map(({ workload, problem }) => {
+      const mayFollow = isError(problem) && (workload.failure?.cause.isCurable ?? !workload.failure)
+      const causes = failing.filter(
+        other => mayFollow && needs(workload, other.workload) && !needs(other.workload, workload),
+      )
+      // A client is not blamed for as long as its server may still start.
+      const isPending = causes.some(cause => cause.problem.isPending)
+      return { problem: isPending ? { ...problem, isPending } : problem, follows: causes.length > 0 }
+    })
+    .toSorted((one, other) => Number(one.follows) - Number(other.follows))
+    .map(({ problem }) => problem)
 }
+
+const isClientOfWorkload = (client: Workload, server: Workload, { catalog }: Observation): boolean =>
+  catalog
+    .ofKind('Service')
+    .some(service => selects(service.object, server.declared.object) && isClientOf(service, client.declared, catalog))
 
 function examine(
   workload: Workload,
@@ -46,12 +68,14 @@ function examine(
     next: `Read its log: ${commandFor(lab, 'logs', app)}`,
   }
   if (failed) return { message: 'has failed', ...(failure ? explain(failure) : unexplained) }
-  const crash = failure?.evidence.crash
+  const { crash, initContainer } = failure?.evidence ?? {}
   // A Job has its own limit of retries.
-  if (isJob && (!failure || crash)) return undefined
+  if (isJob && (!failure || crash || initContainer)) return undefined
   // A program may well crash once because it has started before its database.
   const hasRecovered = crash?.isRestarted && crash.count === 1 && ready
-  if (failure && !hasRecovered) {
+  // An init container may only be slow, which harms nothing while other pods serve.
+  const isOnlySlow = initContainer !== undefined && pods.some(isServing)
+  if (failure && !hasRecovered && !isOnlySlow) {
     const message = crash ? 'keeps crashing' : 'cannot become ready'
     return { message, ...explain(failure), isPending: history?.isCertain(failure) === false }
   }
