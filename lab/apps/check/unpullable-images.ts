@@ -156,7 +156,7 @@ export function findLocalhostImages(
   const local = uses.filter(
     ({ reference, dockerfile, isNeeded }) => isNeeded && !dockerfile && /^(localhost|127\.0\.0\.1)[:/]/.test(reference),
   )
-  if (local.length === 0 || lab.provider === 'static' || lab.roles) return []
+  if (local.length === 0 || lab.provider === 'static' || lab.roles || lab.playbook) return []
   const pods = objects.map(podSpecOf)
   const ports = [
     ...objects.flatMap(object => valuesAt(object, 'spec.ports.nodePort')),
