@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { dirname, isAbsolute, join, resolve } from 'node:path'
+import type { Problem } from '../../../engine/errors.ts'
 import type { AppEntry } from '../../../engine/inventory/app-entry.ts'
 import type { Failure } from '../../../engine/report/events.ts'
 import { expandHome } from '../../../engine/state/home.ts'
@@ -23,7 +24,6 @@ import { arePlain } from '../read/manifest-search.ts'
 import { isInside, listProjectFiles } from '../read/project.ts'
 import { isOmittedBy, namesOf } from '../read/secrets-and-configmaps.ts'
 import { checkTargets } from '../read/test-field.ts'
-import type { Words } from './wording/table.ts'
 
 interface Facts extends App {
   /** With the omitted ones, whose settings may stay in the entry. */
@@ -34,9 +34,9 @@ interface Facts extends App {
 }
 
 /** Runs only if its field is set. */
-type Check = (app: Facts) => readonly Words[]
+type Check = (app: Facts) => readonly Problem[]
 
-const when = (isIdle: boolean, ...words: Words): readonly Words[] => (isIdle ? [words] : [])
+const when = (isIdle: boolean, message: string, next: string): readonly Problem[] => (isIdle ? [{ message, next }] : [])
 
 const needsChart =
   (field: string): Check =>
@@ -127,7 +127,12 @@ export function findIdleSettings(app: App, inventory: string): readonly Failure[
   return Object.entries(effectChecks).flatMap(([field, check]) =>
     typeof check === 'string' || !app.entry[field as keyof AppEntry]
       ? []
-      : check(facts).map(([message, next]) => ({ code: 'app-invalid', message, place: `${app.place}.${field}`, next })),
+      : check(facts).map(({ message, next }) => ({
+          code: 'app-invalid',
+          message,
+          place: `${app.place}.${field}`,
+          next,
+        })),
   )
 }
 
@@ -135,7 +140,7 @@ const suggestImage = (key: string, images: readonly string[]): string =>
   didYouMean(key, new Set(key === repositoryOf(key) ? images.map(repositoryOf) : images), 'the manifests have')
 
 /** Pods from kubectl or from a program can run a build that no manifest has. It is a slip if it may mean another image. */
-function checkImageKeys({ entry: { images: entries = {}, pull = [] }, builds, images }: Facts): readonly Words[] {
+function checkImageKeys({ entry: { images: entries = {}, pull = [] }, builds, images }: Facts): readonly Problem[] {
   const keys = Object.keys(entries)
   const others = images.filter(image => !keyFor(image, [...keys, ...pull]))
   const pullsUnknown = others.some(image => !keyFor(image, Object.keys(builds)) && !isWellKnown(image))
@@ -172,7 +177,7 @@ export function listIdleArgs(build: ImageBuild): readonly string[] {
 }
 
 /** A program may read an object that no manifest refers to. It is a slip if they refer to one of nearly that name. */
-function checkDataNames(kind: string, names: readonly string[], { objects }: Facts): readonly Words[] {
+function checkDataNames(kind: string, names: readonly string[], { objects }: Facts): readonly Problem[] {
   const used = objects.flatMap(listReferences).flatMap(({ ref }) => (ref.kind === kind ? ref.name : []))
   const unsupplied = used.filter(name => !names.includes(name))
   return names.flatMap(name => {
@@ -182,7 +187,7 @@ function checkDataNames(kind: string, names: readonly string[], { objects }: Fac
 }
 
 /** A slip is a key that no file of the chart has, beside a similar default. A nested mapping may be copied as a whole. */
-function checkValues({ entry: { chart = '', values = {} } }: Facts): readonly Words[] {
+function checkValues({ entry: { chart = '', values = {} } }: Facts): readonly Problem[] {
   const [defaults] = isAbsolute(chart) ? readDocuments(join(chart, 'values.yaml')) : []
   const isMentioned = (key: string) =>
     listProjectFiles(chart).some(file =>
@@ -201,7 +206,7 @@ function checkValues({ entry: { chart = '', values = {} } }: Facts): readonly Wo
 }
 
 /** A chart may write the namespace anywhere, and the scope of a custom resource is not known here. */
-function checkNamespace({ entry: { chart, namespace }, objects }: Facts): readonly Words[] {
+function checkNamespace({ entry: { chart, namespace }, objects }: Facts): readonly Problem[] {
   const namespaced = objects.filter(object => builtInKind(object)?.namespaced !== false)
   const used = new Set(namespaced.map(({ metadata }) => metadata.namespace || namespace))
   return when(
@@ -212,7 +217,7 @@ function checkNamespace({ entry: { chart, namespace }, objects }: Facts): readon
 }
 
 /** A pattern may be for files that are yet to be written, so only its folder must exist. */
-function checkSync({ entry: { sync = [] }, builds, prebuild, base }: Facts): readonly Words[] {
+function checkSync({ entry: { sync = [] }, builds, prebuild, base }: Facts): readonly Problem[] {
   const contexts = Object.values(builds).flatMap(build => ('archive' in build ? [] : build.folder))
   const overlaps = (path: string) => (other: string) => isInside(path, other) || isInside(other, path)
   return sync.flatMap(written => {

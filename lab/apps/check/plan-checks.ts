@@ -21,19 +21,17 @@ import * as roles from '../../inventory/roles.ts'
 import type { App } from '../read/app.ts'
 import type { BuildOf } from '../read/dockerfile.ts'
 import { describeTest } from '../read/test-field.ts'
-import type { Warning } from '../warnings.ts'
 import { checkBuildSettings } from './build-settings.ts'
 import type { Finding } from './finding.ts'
 import { findForeignCpus } from './foreign-cpus.ts'
 import { findIdleSettings } from './idle-settings.ts'
 import { type AppImageUse, describeOrigins, listImageUses } from './image-origins.ts'
 import { lint } from './object-checks.ts'
-import { describeNetwork, findConflicts, listAddressUses, toWarning } from './old-addresses.ts'
+import { describeConflict, describeNetwork, findConflicts, listAddressUses } from './old-addresses.ts'
 import { reportFindings, reportLate, throwFileErrors } from './reporter.ts'
 import { findClusterObjects } from './reserved-objects.ts'
 import { planNodes } from './resource-requests.ts'
 import { findWithheldIngresses } from './services.ts'
-import { wordWarning } from './wording/warnings.ts'
 
 interface Files {
   readonly lab: LabHosts
@@ -64,8 +62,7 @@ export function checkFiles(
   const unbuilt = new Map(
     selected.flatMap(({ system, unbuilt }) =>
       [...unbuilt].map(
-        ([image, warning]) =>
-          [image, { advice: toAdvice(`${system.name}: ${wordWarning(warning)}`), fix: warning.fix }] as const,
+        ([image, { warning, fix }]) => [image, { advice: toAdvice(`${system.name}: ${warning}`), fix }] as const,
       ),
     ),
   )
@@ -145,18 +142,20 @@ function checkSystems({ lab, known, app }: Files): {
   return { catalog, mistakes: [...catalog.mistakes, ...imageMistakes] }
 }
 
-function checkEntry(app: App, lab: LabHosts): readonly Warning[] {
+function checkEntry(app: App, lab: LabHosts): readonly string[] {
   const { documents, entry } = app
   // The objects have got the commands and variables of their images in which `replace` finds a key.
   const uses = entry.replace ? listAddressUses(documents, () => undefined, describeNetwork(lab)) : []
-  return [...checkBuildSettings(app), ...app.warnings, ...findConflicts(uses, entry.replace ?? {}).map(toWarning)]
+  return [
+    ...checkBuildSettings(app),
+    ...app.warnings,
+    ...findConflicts(uses, entry.replace ?? {}).map(describeConflict),
+  ]
 }
 
 const listWarnings = (apps: readonly App[], lab: LabHosts, notes: readonly Note[]): readonly UnsentNotice[] =>
   [
-    ...apps.flatMap(app =>
-      [...new Set(checkEntry(app, lab).map(wordWarning))].map(text => `${app.system.name}: ${text}`),
-    ),
+    ...apps.flatMap(app => [...new Set(checkEntry(app, lab))].map(text => `${app.system.name}: ${text}`)),
     ...notes.map(({ place, message }) => `${place}: ${message}`),
   ].map(toAdvice)
 

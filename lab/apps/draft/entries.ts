@@ -16,7 +16,6 @@ import { isDownloadFailure } from '../../../kube/manifest/read/renderers.ts'
 import { podSpecOf } from '../../../kube/manifest/references.ts'
 import { selects } from '../../../kube/manifest/selectors.ts'
 import { imageUsesIn, keyFor } from '../../../kube/systems/images.ts'
-import { wordWarning } from '../check/wording/warnings.ts'
 import { noManifestsError } from '../read/app.ts'
 import { groupByKey, type Proposal, proposeBuilds } from '../read/build-candidates.ts'
 import { checkBuild } from '../read/builds.ts'
@@ -156,7 +155,7 @@ export async function draftEntries(project: Project, base: string, fromCompose =
   const chosenImages = [...groupByKey(proposals, objects.flatMap(imageUsesIn)).values()].flatMap(
     ([first]) => first ?? [],
   )
-  warnings.push(...warnOfSharedOutputs(allScriptBuilds, chosenImages).map(wordWarning))
+  warnings.push(...warnOfSharedOutputs(allScriptBuilds, chosenImages))
   const scriptBuilds = allScriptBuilds.filter(build => !isSharedOutput(build, chosenImages))
   const entries = parts.map((part, index) => {
     const uses = part.objects.flatMap(imageUsesIn)

@@ -8,7 +8,6 @@ import { isWithin, withoutPattern } from '../../../kube/images/dockerfile.ts'
 import { areBuildsUntrusted } from '../../../kube/images/store.ts'
 import { showPath } from '../../../kube/manifest/read/parsed.ts'
 import { submissionFolder } from '../../../kube/manifest/read/submission.ts'
-import type { Warning } from '../warnings.ts'
 import {
   findCopiedBuilds,
   findScriptBuilds,
@@ -37,7 +36,7 @@ export function readPrebuild(
   { place, warnings }: Findings,
 ): readonly Prebuild[] {
   if (prebuild.length > 0 && isSubmission()) {
-    warnings.push({ kind: 'prebuild-of-submission' })
+    warnings.push('`prebuild` does not run for a submission, because its commands are not confined')
     return []
   }
   return prebuild.map(({ run, cwd = folder, sources, creates }, index) => ({
@@ -157,7 +156,7 @@ const notCompiled = /\.(ya?ml|md|sh|txt|pdf|log)$|Dockerfile[^/]*$/
 const checkoutMs = 5000
 
 /** Warns of programs that an image copies, and that are older than the sources from which a script builds them. */
-export function findOutdatedPrograms(app: AppSource, builds: readonly AppImage[]): readonly Warning[] {
+export function findOutdatedPrograms(app: AppSource, builds: readonly AppImage[]): readonly string[] {
   if (!app.entry.folder || builds.length === 0 || isSubmission()) return []
   const all = findScriptBuilds(app.entry.folder)
   if (all.length === 0) return []
@@ -167,7 +166,7 @@ export function findOutdatedPrograms(app: AppSource, builds: readonly AppImage[]
   const covered = app.prebuild.flatMap(({ creates }) => creates)
   const copied = builds.flatMap(listInputs).filter(file => !covered.some(output => isWithin(file, output)))
   const timeOf = (file: string) => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0
-  const outdated = scripts.flatMap((script): Warning | [] => {
+  const outdated = scripts.flatMap((script): string | [] => {
     const [program] = copied
       .filter(file => script.creates.some(output => isWithin(file, output)))
       .sort((one, other) => timeOf(other) - timeOf(one))
@@ -180,7 +179,7 @@ export function findOutdatedPrograms(app: AppSource, builds: readonly AppImage[]
     if (!newer) return []
     const { run, place } = script
     const fix = formatPrebuild(script, app)
-    return { kind: 'outdated-program', source: showPath(newer), program: showPath(program), run, place, fix }
+    return `${showPath(newer)} is newer than ${showPath(program)}, so the image has the old program. Run \`${run}\` as ${place} does, or add to the app's entry, or uncomment there:\n${fix}`
   })
   return [...(app.prebuild.length > 0 ? [] : warnOfSharedOutputs(all, images)), ...outdated]
 }
