@@ -62,7 +62,7 @@ function examine(response: Response, observation: Observation, history: History 
   return {
     ...about,
     message: `${object} answers with a server error`,
-    cause: localhost ? `${request}; container ${log.container.name} ${localhost.text}` : request,
+    cause: localhost ? `${request}; container ${log.container.name} ${localhost.message}` : request,
     stderr: log ? lastWords(log.container.name, log.text) : [],
     next: localhost?.next ?? readLog,
     isPending: history !== undefined && !hasLasted(seconds, endpoints, observation, history),
