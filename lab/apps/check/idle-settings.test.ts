@@ -26,7 +26,7 @@ async function check(entry: AppEntry, more: Record<string, string> = {}): Promis
   const lab = { apps: { shop: { folder: '.', ...entry } }, file: `${root}/andamio.yaml`, groups: new Map() }
   const [app] = await readApps(lab)
   expect(app?.mistakes).toEqual([])
-  return (app ? findIdleSettings(app, lab.file) : [])
+  return (app ? findIdleSettings(app, lab.file, [app]) : [])
     .map(({ place, message, next }) => [place, message, next])
     .join('\n')
 }
@@ -41,7 +41,12 @@ const idle: readonly (readonly [AppEntry, string])[] = [
     { images: { 'ana/web': { context: 'web', args: { BASE: 'scratch', MODE: 'a', http_proxy: '' } } } },
     'sets MODE, for',
   ],
-  [{ replace: { old: 'text/new', '10.0.0.2': 'keep' } }, 'has old,'],
+  [{ replace: { old: 'text/new' } }, 'has old,'],
+  [{ replace: { '10.0.0.2': 'keep' } }, 'has 10.0.0.2,'],
+  [{ requires: ['shop'] }, 'the app itself'],
+  [{ publicFiles: ['./wbe/.env'] }, 'names ./wbe/.env, which does not exist'],
+  [{ secrets: { db: { envFile: ['notes/a.txt'], namespace: 'onw' } } }, 'namespace onw, but the app needs it in own'],
+  [{ configMaps: { conf: { files: ['notes'], namespace: 'onw' } } }, 'needs it in own'],
   [{ secrets: { bd: { envFile: ['notes/a.txt'], namespace: 'own' } } }, 'did you mean db?'],
   [{ configMaps: { confg: { files: ['notes'], namespace: 'own' } } }, 'did you mean conf?'],
   [{ broker: 'hub' }, 'service/hub'],
@@ -76,6 +81,11 @@ test.each<AppEntry>([
   { omit: ['pod'], images: { 'ana/web': { context: 'web' } }, pull: ['redis'], replace: { redis: 'text/valkey' } },
   { images: { 'started-by-kubectl': { context: 'web' } }, broker: false, sync: ['./web/**/*.{css,js}'] },
   { namespace: 'other', secrets: { 'read-by-a-program': { files: ['notes'] } } },
+  { replace: { redis: 'keep', scratch: 'keep' }, images: { 'ana/web': { context: 'web' } } },
+  { publicFiles: ['./web/.env', '/etc/absent', 'notes'], images: { 'ana/web': { context: 'web' } } },
+  {
+    secrets: { db: { files: ['notes'], namespace: 'own' }, 'for-a-system': { files: ['notes'], namespace: 'ingress' } },
+  },
 ])('%j has an effect, or is for omitted objects', async entry => {
   expect(await check(entry, { 'k8s/b.yaml': manifest('ConfigMap', 'b') })).toBe('')
 })

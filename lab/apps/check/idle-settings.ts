@@ -1,7 +1,7 @@
 /** A field of an app's entry that has no effect is an error: the lab would differ from what its inventory says. */
 
 import { existsSync } from 'node:fs'
-import { dirname, isAbsolute, join, resolve } from 'node:path'
+import { basename, dirname, isAbsolute, join, resolve } from 'node:path'
 import type { Problem } from '../../../engine/errors.ts'
 import type { AppEntry } from '../../../engine/inventory/app-entry.ts'
 import type { Failure } from '../../../engine/report/events.ts'
@@ -14,7 +14,7 @@ import type { ImageBuild } from '../../../kube/images/context.ts'
 import { predefinedArg, readAssignments, readDockerfile, withoutPattern } from '../../../kube/images/dockerfile.ts'
 import { showPath } from '../../../kube/manifest/read/parsed.ts'
 import { listReferences } from '../../../kube/manifest/references.ts'
-import { splitKey } from '../../../kube/manifest/replacements.ts'
+import { mapStrings, splitKey } from '../../../kube/manifest/replacements.ts'
 import { imageUsesIn, keyFor, repositoryOf } from '../../../kube/systems/images.ts'
 import type { App } from '../read/app.ts'
 import { readDocuments } from '../read/declared-builds.ts'
@@ -31,6 +31,8 @@ interface Facts extends App {
   readonly images: readonly string[]
   /** The folder of the inventory. */
   readonly base: string
+  /** All apps of the lab, with this one. */
+  readonly apps: readonly App[]
 }
 
 /** Runs only if its field is set. */
@@ -48,10 +50,11 @@ export const effectChecks: Readonly<Record<keyof AppEntry, Check | string>> = {
   folder: 'a folder that does not exist is refused when the app is read',
   manifests: 'a source without objects is refused when it is read',
   chart: 'a chart without objects is refused when it is read',
-  requires: 'an unknown name is refused when the apps are loaded',
+  requires: ({ entry: { requires = [] }, system: { name } }) =>
+    when(requires.includes(name), `\`requires\` names ${name}, which is the app itself`, 'Remove it.'),
   publish: 'a name that is not built is refused when the app is read',
   prebuild: 'its commands run, whatever uses their outputs',
-  publicFiles: 'with a wrong path, the image is refused',
+  publicFiles: checkPublicFiles,
   test: ({ entry, documents }) =>
     checkTargets(
       entry,
@@ -98,28 +101,29 @@ export const effectChecks: Readonly<Record<keyof AppEntry, Check | string>> = {
         `Correct or remove it; ${suggestImage(key, images)}`,
       ),
     ),
-  replace: ({ unmatchedKeys, omitted }) =>
-    unmatchedKeys.flatMap(key =>
+  replace: app =>
+    [...app.unmatchedKeys, ...listIdleKeeps(app)].flatMap(key =>
       when(
-        !JSON.stringify(omitted).includes(splitKey(key).text),
+        !JSON.stringify(app.omitted).includes(splitKey(key).text),
         `\`replace\` has ${key}, which is in no object, and in no CMD, ENTRYPOINT or ENV that a container uses`,
         'Correct or remove that key. Files that are copied into an image are not searched.',
       ),
     ),
   images: app => [...checkImageKeys(app), ...checkArgs(app)],
-  secrets: app => checkDataNames('Secret', Object.keys(app.entry.secrets ?? {}), app),
-  configMaps: app => checkDataNames('ConfigMap', Object.keys(app.entry.configMaps ?? {}), app),
+  secrets: app => checkData('Secret', app.entry.secrets, app),
+  configMaps: app => checkData('ConfigMap', app.entry.configMaps, app),
   namespace: checkNamespace,
   sync: checkSync,
 }
 
 /** For the commands that apply or print an app's objects. The others must work with any entry. */
-export function findIdleSettings(app: App, inventory: string): readonly Failure[] {
+export function findIdleSettings(app: App, inventory: string, apps: readonly App[]): readonly Failure[] {
   // Files that could not be read may have what a setting is for.
   if (app.mistakes.length > 0) return []
   const objects = [...app.documents.map(({ object }) => object), ...app.omitted]
   const facts = {
     ...app,
+    apps,
     base: dirname(inventory),
     objects,
     images: objects.flatMap(imageUsesIn).map(({ image }) => image),
@@ -176,6 +180,75 @@ export function listIdleArgs(build: ImageBuild): readonly string[] {
   return Object.keys(build.args ?? {}).filter(name => !declared.includes(name) && !predefinedArg.test(name))
 }
 
+/** `keep` also silences the warnings about other apps, and may make an exception from a key with the same address. */
+function listIdleKeeps({ entry: { replace = {} }, apps }: Facts): readonly string[] {
+  const keys = Object.keys(replace)
+  const kept = keys.filter(key => replace[key] === 'keep')
+  if (kept.length === 0 || apps.some(({ mistakes }) => mistakes.length > 0)) return []
+  const texts = apps.flatMap(({ documents, builds }) => [
+    ...documents.flatMap(({ object }) => listStrings(object)),
+    ...Object.values(builds).flatMap(build => readDockerfileOf(build)?.text ?? []),
+  ])
+  return kept.filter(key => {
+    const { text } = splitKey(key)
+    // A key such as `$(curl URL)` may span several arguments.
+    const [word = text] = text.split(' ')
+    return (
+      !keys.some(other => other !== key && splitKey(other).text === text) && !texts.some(each => each.includes(word))
+    )
+  })
+}
+
+/** With the decoded data of a Secret. */
+function listStrings(object: AnyObject): readonly string[] {
+  const strings: string[] = []
+  mapStrings(object, value => {
+    strings.push(value)
+    return value
+  })
+  return strings
+}
+
+/** An absolute path may be one of the image, and a path in a build context may be that of a file which git ignores. */
+function checkPublicFiles({ entry: { publicFiles = [] }, apps, base }: Facts): readonly Problem[] {
+  const contexts = apps.flatMap(listContexts)
+  return publicFiles.flatMap(written => {
+    const path = resolve(base, expandHome(written))
+    const mayApply =
+      isAbsolute(written) || basename(path) === '.git' || existsSync(path) || contexts.some(overlaps(path))
+    return when(
+      !mayApply,
+      `\`publicFiles\` names ${written}, which does not exist, and is in the context of no build`,
+      relativePathAdvice,
+    )
+  })
+}
+
+const checkData = (kind: string, sources: AppEntry['secrets'] = {}, app: Facts): readonly Problem[] => [
+  ...checkDataNames(kind, Object.keys(sources), app),
+  ...Object.entries(sources).flatMap(([name, { namespace }]) =>
+    namespace ? checkDataNamespace(kind, name, namespace, app) : [],
+  ),
+]
+
+/** Pods from kubectl or a system may read it. It is a slip if no app has objects there, and the app lacks it elsewhere. */
+function checkDataNamespace(kind: string, name: string, namespace: string, app: Facts): readonly Problem[] {
+  const isSource = (object: AnyObject) => object.kind === kind && object.metadata.name === name
+  const listNamespaces = ({ documents, entry }: App, isMeant: (object: AnyObject) => boolean) =>
+    documents
+      .filter(({ object }) => isMeant(object))
+      .map(({ object }) => object.metadata.namespace || entry.namespace || 'default')
+  const isUsed = app.apps.some(each => listNamespaces(each, object => !isSource(object)).includes(namespace))
+  const supplied = app.apps.flatMap(each => listNamespaces(each, isSource))
+  const refers = (object: AnyObject) => listReferences(object).some(({ ref }) => ref.kind === kind && ref.name === name)
+  const [lacking] = listNamespaces(app, refers).filter(each => !supplied.includes(each))
+  return when(
+    !isUsed && lacking !== undefined,
+    `The ${kind} ${name} goes into the namespace ${namespace}, but the app needs it in ${lacking}`,
+    'Remove its `namespace`: it then goes to the objects that refer to it.',
+  )
+}
+
 /** A program may read an object that no manifest refers to. It is a slip if they refer to one of nearly that name. */
 function checkDataNames(kind: string, names: readonly string[], { objects }: Facts): readonly Problem[] {
   const used = objects.flatMap(listReferences).flatMap(({ ref }) => (ref.kind === kind ? ref.name : []))
@@ -216,17 +289,26 @@ function checkNamespace({ entry: { chart, namespace }, objects }: Facts): readon
   )
 }
 
+const relativePathAdvice = 'Correct or remove it. Paths are relative to the inventory.'
+const overlaps = (path: string) => (other: string) => isInside(path, other) || isInside(other, path)
+const listContexts = ({ builds }: App): readonly string[] =>
+  Object.values(builds).flatMap(build => ('archive' in build ? [] : build.folder))
+
 /** A pattern may be for files that are yet to be written, so only its folder must exist. */
-function checkSync({ entry: { sync = [] }, builds, prebuild, base }: Facts): readonly Problem[] {
-  const contexts = Object.values(builds).flatMap(build => ('archive' in build ? [] : build.folder))
-  const overlaps = (path: string) => (other: string) => isInside(path, other) || isInside(other, path)
+function checkSync(app: Facts): readonly Problem[] {
+  const {
+    entry: { sync = [] },
+    prebuild,
+    base,
+  } = app
+  const contexts = listContexts(app)
   return sync.flatMap(written => {
     const path = resolve(base, expandHome(withoutPattern(written.replace(/\{.*/, '*'))))
     const exists = existsSync(path) || prebuild.flatMap(({ creates }) => creates).some(overlaps(path))
     return when(
       !exists || !contexts.some(overlaps(path)),
       `\`sync\` names ${written}, which ${exists ? 'is in the context of no build' : 'does not exist'}`,
-      'Correct or remove it. Paths are relative to the inventory.',
+      relativePathAdvice,
     )
   })
 }

@@ -56,7 +56,7 @@ export function checkFiles(
   const { catalog, mistakes = [] } = isLeftOut ? {} : checkSystems(files)
   const findings = catalog ? lintOwnObjects(catalog, files) : []
   const selected = apps.filter(({ system }) => !files.app || system.name === files.app)
-  const idle = selected.flatMap(app => findIdleSettings(app, lab.file))
+  const idle = selected.flatMap(app => findIdleSettings(app, lab.file, apps))
   const all = [...apps.flatMap(app => app.mistakes), ...idle, ...mistakes]
   const warnings = listWarnings(selected, lab, catalog?.notes ?? [])
   const unbuilt = new Map(

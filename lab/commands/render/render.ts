@@ -59,7 +59,7 @@ async function readChosenApps(run: Run, name: string | undefined): Promise<reado
       place: run.lab.file,
       next: 'Run `init` in your project, or add it under `apps:` (docs/guides/apps.md).',
     })
-  assertNoMistakes(apps.flatMap(app => [...app.mistakes, ...findIdleSettings(app, run.lab.file)]))
+  assertNoMistakes(apps.flatMap(app => [...app.mistakes, ...findIdleSettings(app, run.lab.file, all)]))
   for (const app of apps) assertValidImageNames(app)
   return apps
 }
