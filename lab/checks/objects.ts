@@ -9,6 +9,7 @@ import { type AnyObject, showRef } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
 import { ownerLabel } from '../../kube/manifest/ownership.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
+import { withoutSafeguards } from '../../kube/manifest/safeguards.ts'
 import { labRegistry } from '../../kube/registry/identity.ts'
 import { compare, type Expected, listPaths, matchesCount, showExpected } from './expectations.ts'
 import { findUnknownFields, type OpenApi } from './field-names.ts'
@@ -93,7 +94,9 @@ export class ClusterObjects {
         : [await reader.get({ ...kind, ...scope, name })]
     return {
       kind: kind.kind,
-      objects: found.flatMap(object => (object && !object.metadata.deletionTimestamp ? [object] : [])),
+      objects: found.flatMap(object =>
+        object && !object.metadata.deletionTimestamp ? [withoutSafeguards(object)] : [],
+      ),
       asked:
         name === undefined
           ? `${kind.resource}${kind.namespaced ? ` in ${namespace}` : ''}${selector ? ` with ${selector}` : ''}`
