@@ -1,6 +1,6 @@
+import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { runForText } from '../process/testing/children.ts'
 import { writeFolder } from '../testing/scratch.ts'
 
 /** In a process of its own, because vitest loads modules without Node's hooks. */
@@ -11,12 +11,11 @@ await import('./role.mjs').then(role => console.log(role.default), error => cons
 test.each([
   ["export default 'año'\n", /^\S+texts\.mjs:1$/],
   ["export default 'year' // año\n", /^year$/],
-])('a role imports %j in Latin-1', async (source, output) => {
+])('a role imports %j in Latin-1', (source, output) => {
   const folder = writeFolder({
     'main.mjs': program,
     'role.mjs': "export { default } from './texts.mjs'\n",
     'texts.mjs': Buffer.from(source, 'latin1'),
   })
-  const { stdout, stderr } = await runForText(process.execPath, [join(folder, 'main.mjs')])
-  expect(stdout.trim(), stderr).toMatch(output)
+  expect(execFileSync(process.execPath, [join(folder, 'main.mjs')], { encoding: 'utf8' }).trim()).toMatch(output)
 })

@@ -5,6 +5,7 @@ import { programIn } from '../../engine/inventory/called-as.mjs'
 import { type Options, type OptionsFor, optionsOf } from '../../engine/play/arguments/options.ts'
 import type { Read } from '../../engine/play/arguments/read-arguments.mjs'
 import { toFileSystemError } from '../../engine/play/ending/stop.ts'
+import { checkSource } from '../../engine/state/source-encoding.ts'
 import type { Call, Mode, ProgramEnvironment } from '../commands/command.ts'
 import type { Purpose } from '../inventory/default-inventory.ts'
 import { loadCommand } from './commands.mjs'
@@ -26,10 +27,12 @@ export const runOwnPlaybook = (
   io: ProgramEnvironment,
 ): Promise<ExitCode> =>
   reportErrors(
-    async () =>
-      createCall(name, about, read, io).onLab({ ...about, recap: true }, (lab: Parameters<StepsOfRun>[0]) =>
+    async () => {
+      checkSource(programIn(io.argv).file)
+      return createCall(name, about, read, io).onLab({ ...about, recap: true }, (lab: Parameters<StepsOfRun>[0]) =>
         lab.stepsOfPlaybook(steps),
-      ),
+      )
+    },
     io,
     printsEvents(about, io),
   )

@@ -9,7 +9,7 @@ import { assertNotMisnamed } from '../../inventory/near-names.ts'
 import { enableTypeScript } from '../../process/module-hooks.mjs'
 import { inStrictMode } from '../../shell/placeholder.ts'
 import { expandHome } from '../../state/home.ts'
-import { toText } from '../../state/text-file.ts'
+import { checkImports, checkSource } from '../../state/source-encoding.ts'
 import { playbookFailure, rolePackages } from '../ending/playbook-error.ts'
 import { type AnyRole, isDefinedRole } from './role.ts'
 
@@ -55,13 +55,13 @@ export async function loadRole(
 /** Imports a role or playbook. Throws what `invalid` makes of the cause, the next step and the faulty line. */
 export async function importUserModule(file: string, invalid: (cause: string, next: string, at?: string) => Error) {
   if (existsSync(file)) {
-    const bytes = readFileSync(file)
-    if (bytes.includes(0)) throw invalid('it is saved as UTF-16, which Node does not read', 'Save it as UTF-8.', file)
-    // Node would replace the letters of Latin-1 silently.
-    toText(bytes, file, { isJavaScript: true })
+    if (readFileSync(file).includes(0))
+      throw invalid('it is saved as UTF-16, which Node does not read', 'Save it as UTF-8.', file)
+    checkSource(file)
   }
   if (/\.m?ts$/.test(file)) enableTypeScript()
-  return import(pathToFileURL(file).href).catch((error: NodeJS.ErrnoException) => {
+  using _ = checkImports()
+  return await import(pathToFileURL(file).href).catch((error: NodeJS.ErrnoException) => {
     if (error instanceof AndamioError) throw error
     const line =
       error instanceof SyntaxError && file.endsWith('js') ? syntaxErrorLine(file) : playbookFailure(error)?.place
