@@ -59,7 +59,7 @@ export const effectChecks: Readonly<Record<keyof AppEntry, Check | string>> = {
     checkTargets(
       entry,
       documents.map(({ object }) => object),
-    ).map(([message, next]) => ({ message, next })),
+    ),
   release: needsChart('release'),
   repository: needsChart('repository'),
   values: app => [...needsChart('values')(app), ...checkValues(app)],

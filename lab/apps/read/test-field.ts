@@ -1,4 +1,5 @@
 /** The field `test` of an app's entry: its checks, the objects that they name, and a draft for an app without one. */
+import type { Problem } from '../../../engine/errors.ts'
 import type { AppEntry } from '../../../engine/inventory/app-entry.ts'
 import { clip } from '../../../engine/report/text.ts'
 import { sanitizeForLog } from '../../../engine/shell/redact.ts'
@@ -57,37 +58,39 @@ export const findTargets = (
       [undefined, object.metadata.namespace ?? fallback].includes(check.namespace),
   )
 
-type Mistake = readonly [message: string, next: string]
-
 /** What the test names, and the app lacks. */
-export const checkTargets = (entry: AppEntry, objects: readonly AnyObject[]): readonly Mistake[] =>
+export const checkTargets = (entry: AppEntry, objects: readonly AnyObject[]): readonly Problem[] =>
   readTest(entry).flatMap(check => {
     const mistake = checkTarget(check, objects, entry.namespace)
     return mistake ? [mistake] : []
   })
 
-function checkTarget(check: TestCheck, objects: readonly AnyObject[], namespace?: string): Mistake | undefined {
+function checkTarget(check: TestCheck, objects: readonly AnyObject[], namespace?: string): Problem | undefined {
   const target = targetOf(check)
   if (target === undefined) return undefined
   const [object, second] = findTargets(check, objects, namespace)
-  const lacks = (what: string, wanted: unknown, known: readonly unknown[]): Mistake => [
-    `The test names ${what}`,
-    known.length > 0
-      ? `Correct it; ${didYouMean(String(wanted), new Set(known.map(String)), 'there are')}`
-      : 'Remove that check.',
-  ]
+  const lacks = (what: string, wanted: unknown, known: readonly unknown[]): Problem => ({
+    message: `The test names ${what}`,
+    next:
+      known.length > 0
+        ? `Correct it; ${didYouMean(String(wanted), new Set(known.map(String)), 'there are')}`
+        : 'Remove that check.',
+  })
   if (!object) {
     const kinds = 'http' in check ? /^(service|ingress)\// : /^(deployment|statefulset|daemonset|pod)\//
     const known = objects.map(referenceTo).filter(reference => kinds.test(reference))
     return known.includes(target)
-      ? [
-          `The test names ${target} in ${check.namespace}, but the app has it in another namespace`,
-          'Correct `namespace`.',
-        ]
+      ? {
+          message: `The test names ${target} in ${check.namespace}, but the app has it in another namespace`,
+          next: 'Correct `namespace`.',
+        }
       : lacks(`${target}, which the app does not have`, target, known)
   }
   if (second)
-    return [`The test names ${target}, which the app has in several namespaces`, 'Add `namespace` to the check.']
+    return {
+      message: `The test names ${target}, which the app has in several namespaces`,
+      next: 'Add `namespace` to the check.',
+    }
   if (!('http' in check)) {
     const containers = stringsAt(podSpecOf(object), 'containers.name', 'initContainers.name')
     const isKnown = check.container === undefined || containers.includes(check.container)
@@ -101,7 +104,7 @@ function checkTarget(check: TestCheck, objects: readonly AnyObject[], namespace?
     return isKnown ? undefined : lacks(`the host ${check.host}, for which ${target} has no rule`, check.host, hosts)
   }
   if (stringsAt(object, 'spec.type').includes('ExternalName'))
-    return [`The test names ${target}, which leads out of the app`, 'Request a Service that has pods.']
+    return { message: `The test names ${target}, which leads out of the app`, next: 'Request a Service that has pods.' }
   const port = check.port === undefined ? 'a TCP port' : `the port ${check.port}`
   return choosePort(object, check.port)
     ? undefined
