@@ -180,7 +180,7 @@ function examinePorts(found: Case): UnlocatedProblem | undefined {
   const works = endpoints.some(isReachable)
   if (!port) return undefined
   const unseen = endpoints.find(({ metadata }) => !listeners.has(metadata.uid))
-  if (!works && unseen && isUsed(found))
+  if (unseen && isUsed(found))
     return {
       message: 'could not be checked',
       cause: `${unseen.spec.nodeName} does not show the ports of pod ${unseen.metadata.name}`,

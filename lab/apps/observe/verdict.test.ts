@@ -355,6 +355,14 @@ test('a node that cannot be asked gives unknown, with the exit status 69', () =>
   expect([verdict.state, toError(verdict).exit]).toEqual(['unknown', 69])
 })
 
+test('a replica that listens does not hide one whose node cannot be asked', () => {
+  const { metadata, ...pod } = podOf('db', running(1))
+  const pods = { db: { ...pod, metadata: { ...metadata, labels: { app: 'web' } } } }
+  const stateOf = (db: Partial<Listeners> | null) =>
+    judge(observationOf({ objects: [web, deployment('db'), exposed], pods, sockets: { db } })).state
+  expect([stateOf({ open: [80] }), stateOf(null)]).toEqual(['works', 'unknown'])
+})
+
 describe('a run waits', () => {
   const stateOf = (scene: Scene, more?: Partial<History>) => judge(observationOf(scene), history(more)).state
   const [busy, idle] = [{ idleSeconds: () => 2 }, { idleSeconds: () => 90 }]
