@@ -43,7 +43,6 @@ const idle: readonly (readonly [AppEntry, string])[] = [
   ],
   [{ replace: { old: 'text/new' } }, 'has old,'],
   [{ replace: { '10.0.0.2': 'keep' } }, 'has 10.0.0.2,'],
-  [{ requires: ['shop'] }, 'the app itself'],
   [{ publicFiles: ['./wbe/.env'] }, 'names ./wbe/.env, which does not exist'],
   [{ secrets: { db: { envFile: ['notes/a.txt'], namespace: 'onw' } } }, 'namespace onw, but the app needs it in own'],
   [{ configMaps: { conf: { files: ['notes'], namespace: 'onw' } } }, 'needs it in own'],
@@ -108,6 +107,13 @@ test('the plan refuses such a field, and a playbook that applies no manifests do
     output: expect.stringMatching(/`values` is only.*`omit` names/),
   })
   expect(await up({ entry, steps: () => [] })).toMatchObject({ exit: 0 })
+})
+
+test('the plan refuses an app that requires itself', async () => {
+  expect(await writeLabProject(files).up({ entry: { requires: ['shop'] } })).toMatchObject({
+    exit: 64,
+    output: expect.stringContaining('shop -> shop'),
+  })
 })
 
 test('an image that is both built and pulled is an error', async () => {

@@ -50,8 +50,7 @@ export const effectChecks: Readonly<Record<keyof AppEntry, Check | string>> = {
   folder: 'a folder that does not exist is refused when the app is read',
   manifests: 'a source without objects is refused when it is read',
   chart: 'a chart without objects is refused when it is read',
-  requires: ({ entry: { requires = [] }, system: { name } }) =>
-    when(requires.includes(name), `\`requires\` names ${name}, which is the app itself`, 'Remove it.'),
+  requires: 'an unknown name, or a cycle, is refused when the apps are loaded',
   publish: 'a name that is not built is refused when the app is read',
   prebuild: 'its commands run, whatever uses their outputs',
   publicFiles: checkPublicFiles,
