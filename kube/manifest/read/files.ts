@@ -22,7 +22,7 @@ import {
   misnamedError,
   withoutSlips,
 } from '../../../engine/inventory/near-names.ts'
-import { decodeText, peekText, readAtMost } from '../../../engine/inventory/text-file.ts'
+import { decodeText, peekText, readAtMost, toText } from '../../../engine/inventory/text-file.ts'
 import { builtInKinds } from '../../api/kinds.ts'
 import { stringsAt } from '../references.ts'
 import { type ReadFolder, searchFolder } from './folder-search.ts'
@@ -193,14 +193,19 @@ export function readManifestFile(path: string): ParsedManifests {
   try {
     if (withFileErrors(path, isLargeData)) return skip(noObjects)
     const text = readText(path)
-    const code = text.replace(/^[ \t]*#.*/gm, '')
-    const other = describeOtherFile(code)
+    const other = describeOtherFile(text.replace(/^[ \t]*#.*/gm, ''))
     if (other) return skip(other)
-    const message = 'Some characters are not UTF-8, and are replaced as by kubectl; save the file as UTF-8'
-    return mergeParsed([
-      { notes: code.includes('\ufffd') ? [{ place: file, message, severity: 'warning' }] : [] },
-      parseManifests(text, file),
-    ])
+    return mergeParsed([text.includes('\ufffd') ? checkEncoding(path) : {}, parseManifests(text, file)])
+  } catch (error) {
+    return toParseFailure(error)
+  }
+}
+
+/** Only the bytes tell whether U+FFFD stands for a letter of Latin-1. The objects stay, so that a search finds the file. */
+function checkEncoding(path: string): Partial<ParsedManifests> {
+  try {
+    toText(readFileSync(path), showPath(path), { hasComments: true })
+    return {}
   } catch (error) {
     return toParseFailure(error)
   }

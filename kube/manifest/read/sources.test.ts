@@ -82,6 +82,16 @@ test('skips JSON data that has a kind, but no JSON manifest that lacks its apiVe
   expect(reading.notes).toMatchObject([{ place: expect.stringContaining('a.json') }])
 })
 
+test.each([
+  ['a value in Latin-1', Buffer.from('data: { title: año }\n', 'latin1'), ['file-encoding']],
+  ['a comment in Latin-1', Buffer.from('data: { title: year } # año\n', 'latin1'), []],
+  ['U+FFFD in UTF-8', Buffer.from('data: { title: \ufffd }\n'), []],
+])('a manifest has %s', async (_, data, codes) => {
+  const head = Buffer.from('apiVersion: v1\nkind: ConfigMap\nmetadata: { name: a }\n')
+  const { mistakes, notes } = await readManifests([writeFolder({ 'a.yaml': Buffer.concat([head, data]) })])
+  expect([mistakes.map(({ code }) => code), notes]).toEqual([codes, []])
+})
+
 test('warns of each manifest that is skipped for its name', async () => {
   const files = {
     'a.yaml': configMap('a'),
