@@ -48,7 +48,7 @@ export const errorIf = (condition: boolean): Severity => (condition ? 'error' : 
 /** This advice also works if Node was installed with nvm, and so is not on sudo's PATH. */
 export const sudoAdvice = 'the same command with sudo. Put this before it: sudo env "PATH=$PATH"'
 
-/** Bad usage or a bad inventory: no host has been contacted yet. */
+/** Bad input, or a loss or cost without consent. */
 export function usageError(failure: Omit<Failure, 'code'> & { code?: string }): AndamioError {
   return new AndamioError({ code: 'usage', ...failure }, exitCode.usage)
 }

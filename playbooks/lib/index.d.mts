@@ -126,7 +126,7 @@ declare const exitMeanings: {
   readonly 0: 'done, or nothing to do';
   readonly 2: '--check found changes, or drift a difference';
   readonly 3: '--check has unknowns, with or without changes; or grade left something out';
-  readonly 64: 'usage or inventory error; no host was contacted';
+  readonly 64: 'bad input, or a loss or cost without consent';
   readonly 65: 'a host key was refused';
   readonly 69: 'a host or the cluster is unreachable';
   readonly 70: 'something failed; --verbose and docs/errors.md help';

@@ -62,7 +62,7 @@ export const exitMeanings = /** @type {const} */ ({
   0: 'done, or nothing to do',
   2: '--check found changes, or drift a difference',
   3: '--check has unknowns, with or without changes; or grade left something out',
-  64: 'usage or inventory error; no host was contacted',
+  64: 'bad input, or a loss or cost without consent',
   65: 'a host key was refused',
   69: 'a host or the cluster is unreachable',
   70: 'something failed; --verbose and docs/errors.md help',
