@@ -6,7 +6,7 @@ const plainRead =
   /^(?!.*(\/proc\/|import\.meta\.url)).*\breadFile(Sync)?\(.*('utf-?8'|\)\.toString\(\))|legacyHookDecode\(|TextDecoder\(/
 
 /** They read only sources of andamio, and what their own programs have written. */
-const ownFolders = /^(mirror|course\/systems|scripts\/(pins|schemas|transcript-program))\b/
+const ownFolders = /^(mirror|course\/systems|scripts\/(pins|schemas))\b/
 
 const filesByReason: Readonly<Record<string, readonly string[]>> = {
   'is the rule': ['engine/state/text-file.ts'],

@@ -5,7 +5,7 @@ import { findBypasses } from './sources.ts'
 const plainWrite = /(?<![.\w])(writeFile|copyFile|createWriteStream)(Sync)?\(|'write-file-atomic'/
 
 /** The mirror renames a finished build into place, and the others work in scratch folders or in Git. */
-const scratchFolders = /^(mirror|course\/systems|scripts\/(picture|pins|schemas|transcript-program))\b/
+const scratchFolders = /^(mirror|course\/systems|scripts\/(picture|pins|schemas))\b/
 
 const filesByReason: Readonly<Record<string, readonly string[]>> = {
   'is the rule': ['engine/state/atomic.ts'],

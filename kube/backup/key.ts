@@ -1,6 +1,6 @@
 import { mkdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { usageError } from '../../engine/errors.ts'
+import { AndamioError, usageError } from '../../engine/errors.ts'
 import { secretFile } from '../../engine/play/secrets/operator-secrets.ts'
 import { Secret } from '../../engine/shell/secret.ts'
 import { createFile } from '../../engine/state/atomic.ts'
@@ -28,11 +28,12 @@ export async function createKey(file: string): Promise<void> {
 /** Throws `secret-unreadable` or `backup-key-wrong`. */
 export async function readKey(file: string): Promise<BackupKey> {
   const { identityToRecipient } = await import('age-encryption')
-  const [identity = ''] = /^AGE-SECRET-KEY-\S+/m.exec(secretFile(file).reveal()) ?? []
   try {
+    const [identity = ''] = /^AGE-SECRET-KEY-\S+/m.exec(secretFile(file).reveal()) ?? []
     return { file, recipient: await identityToRecipient(identity), identity: new Secret(identity) }
-  } catch {
-    // The library's message quotes the key.
+  } catch (error) {
+    // The library's message quotes the key. A file that is no text may be the backup itself.
+    if (error instanceof AndamioError && error.failure.code !== 'file-encoding') throw error
     throw usageError({
       code: 'backup-key-wrong',
       message: `${file} is not an age key`,

@@ -31,7 +31,7 @@ const noDocker = {
 
 const choose = (playbook: string, machine: Partial<Machine> = {}, check = false) =>
   chooseInventory(
-    { buildsLab: playbook === 'up', choosesAsUp: playbook === 'env', check },
+    { buildsLab: playbook === 'up', checksAll: playbook === 'doctor', choosesAsUp: playbook === 'env', check },
     text => announced.push(text),
     {
       ...mac,

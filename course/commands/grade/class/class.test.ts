@@ -134,17 +134,21 @@ test.runIf(canRenderCompose)("a Compose file gets no file or variable of the tea
   const compose = (fields: string) => `services: { web: { image: web, ${fields} } }`
   const files = {
     'ana/compose.yaml': compose(`env_file: "${at('marker.env')}"`),
-    'ben/compose.yaml': compose(`volumes: ["${at('marker.env')}:/data"]`),
+    'ben/compose.yaml': compose(`working_dir: /unset/unset, volumes: ["${at('marker.env')}:/data:ro"]`),
+    'cy/compose.yaml': compose(`working_dir: /unset/unset, volumes: ["${at('marker.env')}:/data"]`),
     'eva/compose.yaml': compose(`working_dir: "/\${SHELL_MARKER:-unset}/\${HTTPS_PROXY:-unset}"`),
     'eva/.env': `COMPOSE_ENV_FILES=${at('marker.env')}`,
   }
   function up({ cwd }: CommandOptions): CommandOutcome {
-    expect(readFileSync(join(cwd, 'shop/k8s/web.yaml'), 'utf8')).toContain('workingDir: /unset/unset')
+    const manifest = readFileSync(join(cwd, 'shop/k8s/web.yaml'), 'utf8')
+    expect(manifest).toContain('workingDir: /unset/unset')
+    expect(manifest).not.toMatch(/volumeMounts|from-file/)
     return done
   }
   expect(await grade(files, { up })).toEqual([
     ['ana', '', expect.stringContaining('not a plain path inside')],
-    ['ben', '', expect.stringContaining('outside of its folder')],
+    ['ben', '2', expect.stringContaining('/data is not mounted')],
+    ['cy', '2', expect.stringContaining('/data is not mounted')],
     ['eva', '2', ''],
   ])
   expect(readdirSync(at('in/eva'))).not.toContain('k8s')
