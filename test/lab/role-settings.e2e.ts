@@ -1,13 +1,19 @@
-/** The settings of the shipped roles, an own role and an own play are state: applied, found by drift, and undone. */
+/** The settings of the shipped roles, an own role and an own play are state: applied, found by drift, and undone. It uses the installed package. */
 import { join } from 'node:path'
-import { expect } from 'vitest'
+import { beforeAll, expect } from 'vitest'
 import { parse } from 'yaml'
+import { installPackage } from '../../bench/roles/install.ts'
 import { write } from '../../engine/testing/files.ts'
 import { useLab } from '../support/lab-fixture.ts'
-import { changedIds, findMispredicted, type PlaybookResult } from '../support/run-playbook.ts'
+import { changedIds, findMispredicted, type PlaybookResult, project } from '../support/run-playbook.ts'
 import { step } from '../support/step.ts'
 
 const lab = useLab()
+
+beforeAll(async () => {
+  await installPackage(lab.folder, project)
+  lab.program = join(lab.folder, 'node_modules/.bin/andamio')
+})
 
 const settings = parse(`
 playbook: site.mjs

@@ -18,6 +18,7 @@ import {
   project,
   type RunningPlaybook,
   runPlaybook,
+  startCommand,
   startPlaybook,
   unknownIds,
 } from './run-playbook.ts'
@@ -71,6 +72,8 @@ export class TestLab {
   /** Folder of its own cache, if it has one. */
   readonly cacheHome: string
   readonly env: { readonly XDG_STATE_HOME: string; readonly XDG_CONFIG_HOME: string; readonly XDG_DATA_HOME: string }
+  /** Runs the lab's commands, in place of this checkout: the file of the command `andamio`. */
+  program: string | undefined
   readonly #user: LabOptions['user']
   readonly #original: Inventory
   readonly #isKept: boolean
@@ -115,7 +118,10 @@ export class TestLab {
   }
 
   start(playbook: string, ...args: readonly string[]): RunningPlaybook {
-    const running = startPlaybook(playbook, ['--inventory', this.inventory, ...args], {}, this.within)
+    const all = ['--inventory', this.inventory, ...args]
+    const running = this.program
+      ? startCommand(playbook, [...this.within, this.program, playbook, '--json', ...all])
+      : startPlaybook(playbook, all, {}, this.within)
     this.#running.add(running)
     void running.done.finally(() => this.#running.delete(running))
     return running
