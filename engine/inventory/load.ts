@@ -2,12 +2,12 @@ import { readdir, stat } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { usageError } from '../errors.ts'
 import { quote } from '../shell/quote.ts'
+import { decodeTextFile, displayPath, readAtMost } from '../state/text-file.ts'
 import { closest, didYouMean } from '../suggest.ts'
 import { calledAs } from './called-as.mjs'
 import type { LabHosts } from './lab.ts'
 import { findMisnamed, misnamedError, withoutSlips } from './near-names.ts'
 import type { ParseOptions } from './parse.ts'
-import { decodeTextFile, displayPath, readAtMost } from './text-file.ts'
 
 export interface OpenOptions {
   readonly cwd: string

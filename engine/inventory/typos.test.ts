@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises'
 import { expect, it } from 'vitest'
+import { decodeTextFile } from '../state/text-file.ts'
 import { parseInventory } from './parse.ts'
 import { catchProblems, describeProblem } from './testing/problems.ts'
-import { decodeTextFile } from './text-file.ts'
 
 const knownGroups = ['control-plane', 'workers']
 

@@ -15,8 +15,8 @@ import {
   readSmallFile,
 } from '../../engine/archive/secret-files.ts'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
-import { displayPath } from '../../engine/inventory/text-file.ts'
 import { defineFact } from '../../engine/play/roles/fact.ts'
+import { displayPath } from '../../engine/state/text-file.ts'
 import type { Blob, Image } from '../registry/oci-layout.ts'
 import { type ImageContext, isBundled, readBuild } from './context.ts'
 import { selectCopied } from './context-files.ts'

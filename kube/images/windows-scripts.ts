@@ -1,5 +1,5 @@
 /** Scripts as Windows saves them. Linux runs none with CRLF or a byte order mark, so the lab gets a converted copy. */
-import { decodeText, readAtMost } from '../../engine/inventory/text-file.ts'
+import { decodeText, readAtMost } from '../../engine/state/text-file.ts'
 
 /** A larger file with `#!` is an installer with an archive at its end. */
 const maxScriptBytes = 2 ** 20

@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import * as z from 'zod'
 import { usageError } from '../../engine/errors.ts'
-import { decodeText } from '../../engine/inventory/text-file.ts'
 import { Secret } from '../../engine/shell/secret.ts'
+import { decodeText } from '../../engine/state/text-file.ts'
 
 export interface RegistryLogin {
   readonly user: string

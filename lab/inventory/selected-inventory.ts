@@ -3,8 +3,8 @@ import { existsSync, realpathSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { commandFor, type LabSelection } from '../../engine/inventory/command-for.ts'
-import { decodeTextFile } from '../../engine/inventory/text-file.ts'
 import { labelLab } from '../../engine/report/text.ts'
+import { decodeTextFile } from '../../engine/state/text-file.ts'
 import { builtinFolder } from '../identity/builtin-inventories.ts'
 
 export const inventoryFile = (nameOrPath: string): string =>

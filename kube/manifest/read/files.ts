@@ -22,7 +22,7 @@ import {
   misnamedError,
   withoutSlips,
 } from '../../../engine/inventory/near-names.ts'
-import { decodeText, peekText, readAtMost, toText } from '../../../engine/inventory/text-file.ts'
+import { decodeText, peekText, readAtMost, toText } from '../../../engine/state/text-file.ts'
 import { builtInKinds } from '../../api/kinds.ts'
 import { stringsAt } from '../references.ts'
 import { type ReadFolder, searchFolder } from './folder-search.ts'

@@ -3,7 +3,7 @@ import type { Dirent } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import dockerignore from '@balena/dockerignore'
 import { usageError } from '../../../engine/errors.ts'
-import { decodeText, readAtMost } from '../../../engine/inventory/text-file.ts'
+import { decodeText, readAtMost } from '../../../engine/state/text-file.ts'
 import { limits, showPath } from './parsed.ts'
 
 export type ReadFolder = (folder: string) => readonly Dirent[]

@@ -3,7 +3,7 @@
 import { existsSync, lstatSync } from 'node:fs'
 import { join } from 'node:path'
 import { usageError } from '../../../engine/errors.ts'
-import { cleanText } from '../../../engine/inventory/text-file.ts'
+import { cleanText } from '../../../engine/state/text-file.ts'
 import { readText } from '../../../kube/manifest/read/files.ts'
 import { showPath } from '../../../kube/manifest/read/parsed.ts'
 

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { dirname, extname, join } from 'node:path'
 import { AndamioError } from '../../../engine/errors.ts'
-import { decodeTextFile } from '../../../engine/inventory/text-file.ts'
+import { decodeTextFile } from '../../../engine/state/text-file.ts'
 import { readIni } from './ini.ts'
 import { type AnsibleGroup, type AnsibleHost, AnsibleInventory, ansibleError, InventoryTooLargeError } from './model.ts'
 import { AnsibleYaml, readYaml } from './yaml.ts'

@@ -1,7 +1,7 @@
 import { readFileSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { decodeTextFile, displayPath } from '../../../engine/inventory/text-file.ts'
+import { decodeTextFile, displayPath } from '../../../engine/state/text-file.ts'
 import type { AnsibleVars } from './model.ts'
 
 /**
