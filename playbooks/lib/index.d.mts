@@ -1071,6 +1071,8 @@ declare class Deployment {
   prepare(): Step;
   /** For a step that builds the apps' images. It prepares them, if no earlier step has. */
   building(step: Step): Step;
+  /** For a step that may write the apps' files, which were hashed before it. Once the build has begun, its tags stay. */
+  changingSources(step: Step): Step;
   /** For a step that applies the apps' manifests. */
   applying(step: Step): Step;
 }
@@ -2437,8 +2439,6 @@ type Words = typeof vocabulary & {
 type Steps = (words: Words, options: Options) => StepList | Promise<StepList>;
 /** The steps that build the lab, as playbooks/up.mjs lists them, with these changes. */
 export declare const labPlays: (words: Words, _options?: Options, changes?: Changes) => readonly Step[];
-/** @import { OptionsFor } from '../../engine/play/arguments/options.ts' */
-/** @import { Read } from '../../engine/play/arguments/read-arguments.mjs' */
 /**
  * Runs a playbook as a program. If a command has imported it as the lab's playbook, it only hands over its steps.
  * @param {string} name
