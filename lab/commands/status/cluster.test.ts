@@ -87,7 +87,7 @@ async function statusOf(
       lab: {
         fact: () => new Late('systems', () => [] as never),
         hostsOf: () => [host],
-        varsOf: (_: string, { vars }: { vars: object }) => vars,
+        varsOf: (_, { vars }) => vars as never,
         addressOf: () => new Late('address', () => '192.0.2.1'),
       },
     }),
