@@ -81,7 +81,7 @@ export function unitProbe(options: UnitProbeOptions): HostProbe<UnitState> {
         enabled:
           file && !found ? (properties.UnitFileState ?? '') : readEnabled(output, unit, properties.UnitFileState ?? ''),
         stale: [
-          ...findStaleInputs(output, unit, properties.InvocationID ?? '', watchedPaths, file),
+          ...findStaleInputs(output, unit, properties.InvocationID ?? '', watchedPaths, file, properties.Id),
           ...(needsReload || hasUnloadedDropIns(output, unit, properties) ? [unitFiles] : []),
         ],
         file: found,
@@ -138,6 +138,7 @@ done`,
     markers.length > 0 ? sh`grep -s '' /dev/null ${markers.map(markerOf)}; [ $? -le 2 ] || exit` : '',
     heading('times'),
     inputs.length > 0 ? changeTimesScript([...markers.map(invocationLink), ...inputs]) : '',
+    markers.length > 0 ? aliasTimesScript(units) : '',
     heading('sums'),
     inputs.length > 0 ? checksumScript(inputs) : '',
     heading('mounts'),
@@ -259,9 +260,17 @@ const folder = '/run/andamio/fresh'
 export const markerOf = (unit: string): string => `${folder}/${unit}`
 const invocationLink = (unit: string): string => `/run/systemd/units/invocation:${unit}`
 
+/** The link has the unit's own name. Prints its time for those of `units` that are aliases, as bind9 is of named. */
+const aliasTimesScript = (units: readonly string[]): string => sh`for word in $shown; do
+  case $word in
+    (${raw(units.map(unit => sh`${`Id=${unit}`}`).join('|'))}) ;;
+    (Id=*) stat -c '%Z %n' -- ${invocationLink('')}"\${word#Id=}" 2>/dev/null ;;
+  esac
+done`
+
 /**
  * Returns the `inputs`, including the unit's `own` file, of which the unit has read an older version. Empty if it does
- * not run.
+ * not run. `id` is its own name, if `unit` is an alias.
  */
 export function findStaleInputs(
   output: string,
@@ -269,6 +278,7 @@ export function findStaleInputs(
   invocation: string,
   inputs: readonly string[],
   own?: string,
+  id: string = unit,
 ): readonly string[] {
   if (inputs.length === 0 || !/[1-9a-f]/.test(invocation)) return []
   const sums = byPath(section(output, 'sums'), /^\\?([0-9a-f]{64}) [ *](.*)$/)
@@ -281,7 +291,7 @@ export function findStaleInputs(
     const read = byPath(marker.slice(1).join('\n'), /^\\?([0-9a-f]{64}) [ *](.*)$/)
     return inputs.filter(path => read.get(path) !== sums.get(path))
   }
-  const link = times.get(invocationLink(unit))
+  const link = times.get(invocationLink(id))
   const read = link === undefined ? inputs.filter(path => path !== own) : inputs
   return read.filter(path => times.has(path) && Number(times.get(path)) >= Number(link ?? 0))
 }

@@ -66,15 +66,22 @@ const isDown = ({ ActiveState, SubState }: Properties): boolean =>
 /** Most programs have read their configuration and opened their ports by then. */
 const watchSeconds = 3
 
+/** Prints the end of a unit's log. `systemctl status` leaves out all that precedes an automatic restart. */
+export const logScript = (unit: string): string =>
+  sh`{ journalctl --sync; journalctl --no-pager --quiet --no-hostname --lines=13 --unit ${unit}; } >&2 || :`
+
 /** Runs after `unit` was started: waits for its members, and fails if one of them all dies at once. */
 export function watchStartScript(unit: string, members: readonly string[]): string {
   const units = [unit, ...members]
+  const checkUnit = (name: string): string =>
+    sh`case $(systemctl show --property=ActiveState,SubState,NRestarts -- ${name}) in (*=failed*|*=auto-restart*|*NRestarts=[1-9]*)
+  ${raw(logScript(name))}
+  echo ${`${name} has failed just after its start: see journalctl -u ${name}`} >&2; exit 1 ;;
+esac`
+  // A service that reports its readiness is watched too: smbd does so before it opens its ports.
   return sh`${raw(members.length > 0 ? sh`systemctl start -- ${members} || :` : '')}
-case $(systemctl show --property=Type --value -- ${units}) in (*simple*|*exec*|*idle*|*forking*) sleep ${watchSeconds} ;; esac
-for unit in ${units}; do
-  case $(systemctl show --property=ActiveState,SubState,NRestarts -- "$unit") in (*=failed*|*=auto-restart*|*NRestarts=[1-9]*)
-    systemctl status --no-pager --full --lines=8 -- "$unit" >&2 || :
-    echo "$unit has failed just after its start: see journalctl -u $unit" >&2; exit 1 ;;
-  esac
-done`
+case $(systemctl show --property=Type --value -- ${units}) in
+  (*simple*|*exec*|*idle*|*forking*|*notify*|*dbus*) sleep ${watchSeconds} ;;
+esac
+${raw(units.map(checkUnit).join('\n'))}`
 }

@@ -157,6 +157,12 @@ test('without a marker for this invocation, timestamps decide; equal ones count 
   expect(stale(answer({ fileTime: 9, startTime: 5, invocation: '' }))).toEqual([])
 })
 
+test("an alias is as old as the link of the unit's own name", () => {
+  const output =
+    '%% markers\n%% times\n1 /etc/a.conf\n5 /run/systemd/units/invocation:named.service\n%% sums\n%% mounts'
+  expect(findStaleInputs(output, 'bind9.service', 'abc1', ['/etc/a.conf'], undefined, 'named.service')).toEqual([])
+})
+
 test("for a unit without a process, and thus without a start time, systemd's own state decides", () => {
   const [own, other] = ['/etc/systemd/system/a.timer', '/etc/a.conf']
   const output = (link: string) => `%% markers\n%% times\n${link}9 ${own}\n9 ${other}\n%% sums\n%% mounts`

@@ -28,7 +28,7 @@ import {
   unitProbe,
   writeMarker,
 } from './systemd-probe.ts'
-import { watchStartScript } from './unit-members.ts'
+import { logScript, watchStartScript } from './unit-members.ts'
 
 export interface UnitSpec {
   /** The unit's name with its suffix: `nginx.service`. */
@@ -167,13 +167,14 @@ export async function applyUnit(
   if (differs('running') && !desired.running) steps.push(sh`systemctl stop -- ${unit}`)
   const startsUnit = (desired.running && differs('running')) || differs('has')
   const members = (state?.members ?? []).map(({ id }) => id)
+  const verb = startVerb(desired, state)
   if (startsUnit || differs('member')) {
     steps.push(...validateCommands(desired))
     if (members.length > 0) steps.push(sh`systemctl reset-failed -- ${members} 2>/dev/null || :`)
-    if (startsUnit) steps.push(...startCommands(desired, { verb: startVerb(desired, state), isNew }))
+    if (startsUnit) steps.push(...startCommands(desired, { id: unit, verb, isNew }))
     if (desired.isWatched) steps.push(watchStartScript(unit, members))
   }
-  const what = `apply the declared state of ${unit}`
+  const what = startsUnit ? `systemctl ${verb} ${unit}` : `apply the declared state of ${unit}`
   await on.run(steps.join('\n'), { what, timeoutSeconds: 300, ...withFile(desired.file, state?.file ?? null) })
 }
 
@@ -228,7 +229,7 @@ systemctl reset-failed -- ${unit} 2>/dev/null || :`
 
 function startCommands(
   { unit, inputs, file }: UnitSpec,
-  { verb, isNew }: { readonly verb: string; readonly isNew: boolean },
+  { id, verb, isNew }: { readonly id: string; readonly verb: string; readonly isNew: boolean },
 ): readonly string[] {
   const watchedPaths = file ? [...inputs, file.path] : inputs
   return [
@@ -236,7 +237,7 @@ function startCommands(
     // Earlier failures count against the restart limit; an explicit start resets them.
     ...(isNew ? [] : [sh`systemctl reset-failed -- ${unit} 2>/dev/null || :`]),
     sh`systemctl ${verb} -- ${unit} || {
-  systemctl status --no-pager --full --lines=12 -- ${unit} >&2 || :; exit 1
+  ${raw(logScript(id))}; exit 1
 }`,
     ...(watchedPaths.length > 0 ? [writeMarker(unit)] : []),
   ]
