@@ -134,11 +134,15 @@ export function fetchLists(on: HostShell, only?: string): Promise<AptResult> {
 export const aptUpdate = async (on: HostShell, only?: string): Promise<void> =>
   throwIfAptFailed(on, await fetchLists(on, only), 'apt-get update')
 
-/** Runs dpkg, which refuses to remove any package that was not named. A plain name means all architectures. */
+/**
+ * Runs dpkg, which refuses to remove any package that was not named. A plain name means all architectures. A dry run
+ * comes first, because dpkg would still remove the others if one is needed.
+ */
 async function uninstall(on: HostShell, action: '--remove' | '--purge', names: readonly string[]): Promise<void> {
   // Without names, dpkg-query lists every package.
   if (names.length === 0) return
-  const script = sh`set -- $(dpkg-query -W -f='\${binary:Package} ' -- ${names}); [ $# = 0 ] || dpkg ${action} -- "$@"`
+  const script = sh`set -- $(dpkg-query -W -f='\${binary:Package} ' -- ${names})
+[ $# = 0 ] || { dpkg --no-act ${action} -- "$@" >/dev/null && dpkg ${action} -- "$@"; }`
   const result = await runWhenUnlocked(on, script, `remove ${names.join(' ')}`)
   throwIfAptFailed(on, result, `dpkg ${action} ${names.join(' ')}`)
 }
@@ -177,6 +181,9 @@ function adviseOn(output: string, host: string): string {
     return `${host} does not reach its package servers. Connect it, or set a proxy (docs/guides/network.md), then run again.`
   if (/^E: Repository .* changed its /m.test(output))
     return `If you expect this change, accept it on ${host} with \`apt-get update --allow-releaseinfo-change\`, then run again.`
+  const dependants = new Set(output.match(/(?<=^ )\S+(?= (pre-)?depends on )/gm))
+  if (output.includes('dependency problems prevent removal') && dependants.size > 0)
+    return `Nothing was removed. Add ${[...dependants].join(', ')} to the packages to remove, or leave out those that are still needed.`
   return 'Fix the first error above, then run again.'
 }
 

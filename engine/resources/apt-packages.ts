@@ -25,9 +25,11 @@ import {
   installProbe,
   type PackageState,
   type PackagesState,
+  provided,
   purgeProbe,
   replacingProbe,
   withoutArchitecture,
+  withVirtual,
 } from './dpkg-probe.ts'
 import { checkDownload, type Download, fetchAndRun } from './fetch.ts'
 import { checkName } from './names.ts'
@@ -304,34 +306,47 @@ export interface AptPackagesAbsentOptions {
   readonly id?: string
 }
 
-/** Removes packages. By default their configuration and data stay. Fails if other packages need them. */
+/** Removes packages. By default their configuration and data stay. Removes none if other packages need one of them. */
 export function aptPackagesAbsent(
   names: readonly string[],
   { id, purge: purges = false }: AptPackagesAbsentOptions = {},
 ): Resource<PackagesState> {
   names.forEach(checkPackage)
   const lossOf = (name: string) => ({ what: `the configuration and data of ${name}`, consent: 'given' }) as const
-  return {
+  const probe = purges ? purgeProbe(names) : dpkgProbe(names)
+  const resource: Resource<PackagesState> = {
     kind: 'apt-packages',
     id: id ?? names.join(' '),
-    probe: purges ? purgeProbe(names) : dpkgProbe(names),
+    probe,
+    probeFor: () => (resource.site ? withVirtual(probe, names) : probe),
     ...(purges && { wish: { purge: true } }),
     diff: current =>
-      current.is === 'absent'
-        ? []
-        : Object.entries(current.state).map(([name, { version }]) => ({
-            attribute: name,
-            before: version,
-            after: null,
-            ...(purges && { loses: [lossOf(name)] }),
-          })),
+      listFound(current, 'real').map(([name, { version }]) => ({
+        attribute: name,
+        before: version,
+        after: null,
+        ...(purges && { loses: [lossOf(name)] }),
+      })),
+    // Its provider may be the very package that replaces it, so it is neither removed nor refused.
+    warnings: current =>
+      listFound(current, 'virtual').map(
+        ([name]) =>
+          `${name} is a virtual package, so nothing is removed for it. Name its provider: see \`apt-cache showpkg ${name}\`.`,
+      ),
     apply: async (on, current) => {
+      const installed = listFound(current, 'real').map(([name]) => name)
       // Remove before the repair, because a package whose configuration fails can only be removed.
-      if (current.is === 'present') await (purges ? purge : removePackages)(on, Object.keys(current.state))
+      await (purges ? purge : removePackages)(on, installed)
       await repairDpkg(on)
     },
   }
+  return resource
 }
+
+const listFound = (current: Present<PackagesState> | Absent, kind: 'real' | 'virtual') =>
+  Object.entries(current.is === 'present' ? current.state : {}).filter(
+    ([, { version }]) => kind === (version === provided.version ? 'virtual' : 'real'),
+  )
 
 /** Installed packages that no upgrade may change. */
 export const aptHold = (names: readonly string[]): Resource<PackagesState> => hold(names, true)

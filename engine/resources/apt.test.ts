@@ -7,7 +7,7 @@ import { aptRepository, aptRepositoryAbsent } from './apt-repository.ts'
 import { whileLocked } from './testing/apt-lock.ts'
 import { assertResourceContract, probeState } from './testing/contract.ts'
 import { usePrivateRoot } from './testing/private-root.ts'
-import { asRole, failureOf, refusalOf, runAsPredicted } from './testing/run-list.ts'
+import { asRole, failureOf, refusalOf, runAsPredicted, runList } from './testing/run-list.ts'
 
 // A real repository in the private root: three packages, signed by a new key. Other repositories and this machine's
 // packages are hidden, because dpkg would read them each time, and a dpkg of this machine may be running.
@@ -160,6 +160,28 @@ test('a removal removes only the named packages', async () => {
       stderr: expect.arrayContaining([expect.stringContaining('andamio-tool depends on')]),
     },
   })
+})
+
+test('a removal that another package prevents removes nothing, and names that package', async () => {
+  await root().sh('dpkg --install /srv/repo/runc_1.1.5.deb')
+  onTestFinished(async () => void (await root().sh('dpkg --purge runc')))
+  const failure = await failureOf(root(), [aptPackagesAbsent(['runc', 'andamio-base'], { purge: true })])
+  expect(failure?.next).toContain('Nothing was removed. Add andamio-tool to')
+  expect(await root().sh('cat /usr/share/runc/version')).toBe('1.1.5')
+})
+
+test('the removal of a virtual package warns that its provider stays', async () => {
+  await root().sh(`cd /srv; mkdir -p -m 755 client/DEBIAN
+printf 'Package: andamio-client\\nVersion: 1\\nArchitecture: all\\nMaintainer: test\\nDescription: test\\n' >client/DEBIAN/control
+printf 'Provides: any-client\\nConflicts: any-client\\n' >>client/DEBIAN/control
+dpkg-deb --build client; dpkg --install client.deb`)
+  expect(await runList(root(), asRole(aptPackagesAbsent(['any-client'])))).toMatchObject({
+    changes: [],
+    warnings: [expect.stringContaining('any-client is a virtual package')],
+  })
+  expect(await runAsPredicted(root(), ...asRole(aptPackagesAbsent(['any-client', 'andamio-client'])))).toMatchObject([
+    { attribute: 'andamio-client' },
+  ])
 })
 
 test('a removal leaves the configuration and data of a package', async () => {

@@ -49,19 +49,33 @@ export const purgeProbe = (names: readonly string[]): HostProbe<PackagesState> =
   parse: output => resultOf(readStates(output, names, { ...statuses, c: 'config-files' })),
 })
 
+/** The state of a virtual package of which a provider is installed. */
+export const provided: PackageState = { version: 'provided', held: false, status: 'installed' }
+
+const readProvided = (output: string, names: readonly string[]): readonly (readonly [string, PackageState])[] =>
+  names.filter(name => output.split('\n').includes(`Provided: ${name}`)).map(name => [name, provided])
+
+/** Adds the virtual packages among `names` to what `probe` finds. */
+export const withVirtual = (probe: HostProbe<PackagesState>, names: readonly string[]): HostProbe<PackagesState> => ({
+  ...probe,
+  keys: [...names, ...names.map(name => `wanted ${name}`)],
+  parse: output => {
+    const real = probe.parse(output)
+    return resultOf({ ...Object.fromEntries(readProvided(output, names)), ...(real.is === 'present' && real.state) })
+  },
+})
+
 /**
  * For packages that must be installed. Also reads apt's marks, and counts a virtual package as installed if a provider
  * is.
  */
 export const installProbe = (names: readonly string[], mayBeVirtual: readonly string[]): HostProbe<PackagesState> => ({
-  ...dpkgProbe(names),
-  keys: [...names, ...names.map(name => `wanted ${name}`)],
+  ...withVirtual(dpkgProbe(names), names),
   parse: output => {
     const lines = output.split('\n')
-    const provided = mayBeVirtual.filter(name => lines.includes(`Provided: ${name}`))
     return resultOf(
       Object.fromEntries([
-        ...provided.map(name => [name, { version: 'provided', held: false, status: 'installed' }]),
+        ...readProvided(output, mayBeVirtual),
         ...Object.entries(readStates(output, names)).map(([name, state]) => [
           name,
           { ...state, ...(isAutomatic(lines, name) && { automatic: true }) },
