@@ -80,6 +80,19 @@ describe.each(['sh', 'bash'])('in %s', shell => {
     expect(run(withPipefail(script, 'value'), '+e')).toEqual(run(script, '+e'))
   })
 
+  test.each([
+    ['grep none', 0],
+    ['cd / && cat | grep none 2>&1 # a comment', 0],
+    ['grep none <<END\na\nEND', 0],
+    ['grep none /missing', 2],
+    ['cat /missing | grep none', 1],
+    ['false && grep none', 1],
+    ['grep -q none', 1],
+  ])('a value that ends with a search, %j, has the status %i', (script, status) => {
+    expect(run(withPipefail(script, 'value'), '+e')).toEqual({ status, stdout: '' })
+    expect(run(withPipefail(script, 'condition'), '+e').status).not.toBe(0)
+  })
+
   test('a search that finds nothing fails only an action', () => {
     const statuses = (['action', 'condition'] as const).map(
       purpose => run(withPipefail('grep x | cat', purpose)).status,

@@ -19,15 +19,21 @@ export type Purpose = 'action' | 'condition' | 'value'
  * report, and one that reads bash's `PIPESTATUS`.
  */
 export function withPipefail(script: string, purpose: Purpose): string {
-  const tree = script.includes('|') && !script.includes('PIPESTATUS') ? parse(script) : undefined
-  const pipes = tree && !tree.errors?.length ? findPipes(tree) : []
-  if (pipes.length === 0) return script
+  const tree = /\||grep/.test(script) && !script.includes('PIPESTATUS') ? parse(script) : undefined
+  if (!tree || tree.errors?.length) return script
+  const pipes = findPipes(tree)
   const isFree = (fd: number) => !new RegExp(`${fd}[<>]|[<>]&${fd}`).test(script)
   const [reports = 7, output = 6, failures = 5] = [7, 6, 5, 4, 3, 8].filter(isFree)
   const fds = { reports, output, failures }
-  const insertions = pipes.flatMap(pipe => instrument(pipe, purpose, fds)).sort(([a], [b]) => a - b)
+  const search = purpose === 'value' ? findFinalSearch(tree) : undefined
+  const insertions = [
+    ...(search ? [[search.pos, '{ '] as const] : []),
+    ...pipes.flatMap(pipe => instrument(pipe, purpose, fds)),
+    ...(search ? [[search.end, ' || case $? in (1) : ;; (*) exit $? ;; esac; }'] as const] : []),
+  ].sort(([a], [b]) => a - b)
   const parts = insertions.map(([at, text], index) => script.slice(insertions[index - 1]?.[0] ?? 0, at) + text)
   const body = parts.join('') + script.slice(insertions.at(-1)?.[0])
+  if (pipes.length === 0) return body
   return `${functions(reports)}\n${purpose === 'value' ? failAtEnd(body, fds) : body}`
 }
 
@@ -61,8 +67,21 @@ function isGrepWith(option: RegExp, node: SyntaxNode | undefined): boolean {
   return /(^|\/)[ef]?grep$/.test(name) && args.some(arg => option.test(arg))
 }
 
+const isQuietGrep = (node: SyntaxNode | undefined): boolean => isGrepWith(/^-[a-zA-Z]*q|^--(quiet|silent)$/, node)
+
 const isCondition = ({ prefixes, commands }: Pipeline): boolean =>
-  prefixes.some(({ type }) => type === 'Negation') || isGrepWith(/^-[a-zA-Z]*q|^--(quiet|silent)$/, commands.at(-1))
+  prefixes.some(({ type }) => type === 'Negation') || isQuietGrep(commands.at(-1))
+
+/** Returns the last command or pipe of a script if it ends with a grep that prints what it finds. */
+function findFinalSearch(node: SyntaxNode | undefined): SyntaxNode | undefined {
+  if (node?.type === 'Script' || node?.type === 'AndOr') return findFinalSearch(node.commands.at(-1))
+  if (node?.type === 'Statement') return findFinalSearch(node.command)
+  const isSearch =
+    node?.type === 'Pipeline'
+      ? !isCondition(node) && findFinalSearch(node.commands.at(-1))
+      : isGrepWith(/^/, node) && !isQuietGrep(node)
+  return isSearch ? node : undefined
+}
 
 /** Programs such as curl and Python do not die of SIGPIPE when these have read enough, but exit with an error. */
 function stopsReading(node: SyntaxNode): boolean {
