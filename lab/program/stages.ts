@@ -47,6 +47,7 @@ import { needUpstream } from '../steps/sources/upstream.ts'
 import { prepareAppVolumes } from '../steps/storage/app-volumes.ts'
 import { needExportedData } from '../steps/storage/export-move.ts'
 import { locateHostPaths } from '../steps/storage/host-paths.ts'
+import { needEditsSent } from '../steps/storage/pending-edits.ts'
 import { withdrawClaimsExport } from '../steps/storage/unused-export.ts'
 
 /** Lists may be nested, and `condition && step` may be false. */
@@ -182,7 +183,8 @@ export function createStages({ job, ownRoles, deployment, mayOverlap }: StageCon
     createCredentials: () => always(credentials()),
 
     /** Finds the nodes that have the apps' files. `up --app` also creates their folders, as the roles of a whole run do. */
-    prepareVolumes: () => select({ lab: [locateHostPaths()], app: [prepareAppVolumes(), locateHostPaths()] }),
+    prepareVolumes: () =>
+      select({ lab: [needEditsSent(), locateHostPaths()], app: [prepareAppVolumes(), locateHostPaths()] }),
 
     /** Withdraws exports that nothing uses. Under `--watch`, does what an edit must not wait for. */
     cleanUp: () =>

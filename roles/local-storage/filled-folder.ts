@@ -80,6 +80,10 @@ else tail -n 1 ${record}; fi`,
   }
 }
 
+/** Prints something if the volume lacks edits that were made on this machine. */
+export const pendingEditsScript = ({ path, from }: FilledFolder): string =>
+  sh`[ ! -s ${recordOf(path)} ] || [ "$(head -n 1 ${recordOf(path)})" = ${versionOf(listSource(from))} ] || echo pending`
+
 const listNames = (names: readonly string[]): string => truncateList(names, 5).join(', ')
 
 /** A clone to which Git gave no data has not deleted any. */
