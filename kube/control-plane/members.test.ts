@@ -16,7 +16,9 @@ function makeCluster(unschedulable: true | null) {
   const api = {
     get: async () => structuredClone(node),
     patch: async (_: unknown, patch: object) => Object.assign(node, patch),
-    list: async () => [{ kind: 'Pod', metadata: { namespace: 'default', name: 'bare' }, spec: {}, status: {} }],
+    list: async () => [
+      { apiVersion: 'v1', kind: 'Pod', metadata: { namespace: 'default', name: 'bare' }, spec: {}, status: {} },
+    ],
     consent: async () => undefined,
     until: () => Promise.reject(new Error(`timed out, cordoned: ${node.spec.unschedulable}`)),
   }

@@ -23,12 +23,17 @@ test('the first command bundles the client into one file, and later ones run tha
   const record = JSON.parse(readFileSync(join(cache, project, 'current.json'), 'utf8')) as { folder: string }
   expect(await client('127.0.0.1:1', 'lls')).toEqual(refused)
 
+  // Only running the bundle leaves V8's compiled code beside it.
+  expect(readdirSync(record.folder)).toEqual(['bundle.js', expect.stringMatching(/\.cache$/)])
+  expect(readFileSync(join(cache, project, 'current.json'), 'utf8')).toContain(record.folder)
+
+  // A changed bundle counts as damaged, and is built again.
   for (const name of readdirSync(record.folder, { recursive: true, encoding: 'utf8' })) {
     const path = join(record.folder, name)
     if (/\.[cm]?js$/.test(name))
       writeFileSync(path, readFileSync(path, 'utf8').replaceAll('cannot be reached', 'is kept'))
   }
-  expect((await client('127.0.0.1:1', 'lls')).err).toContain('127.0.0.1 port 1 is kept')
+  expect(await client('127.0.0.1:1', 'lls')).toEqual(refused)
 })
 
 test('the client runs from its sources if the cache is not writable', async () => {
