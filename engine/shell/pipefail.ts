@@ -119,7 +119,7 @@ function instrument(
   })
 }
 
-/** Fails after `script` if a judge has told of a failure, even within `$(...)`. */
+/** Fails after `script` if a judge has reported a failure, even within `$(...)`. */
 const failAtEnd = (script: string, { output, failures }: Descriptors): string => `{ andamio_failures=$(
 exec ${failures}>&1 >&${output} ${output}>&-
 ${script}

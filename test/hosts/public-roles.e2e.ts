@@ -1,5 +1,5 @@
 /**
- * Five popular Ansible roles, written anew as roles of andamio (test/support/ansible/roles), with the installed package on
+ * Five popular Ansible roles, rewritten as roles of andamio (test/support/ansible/roles), with the installed package on
  * a native host. Each applies, converges, fails for a setting that kills its service, and survives removal. Needs root.
  *
  * - Redis: github.com/geerlingguy/ansible-role-redis

@@ -1,4 +1,4 @@
-/** A project may be a stranger's, so files outside of it reach the lab only if the user adds them. */
+/** A project may come from someone else, so files outside of it reach the lab only if the user adds them. */
 import { existsSync, lstatSync, realpathSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { dirname, isAbsolute, join, resolve } from 'node:path'

@@ -18,7 +18,7 @@ const statement = new RegExp(
 
 const escapes: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', '"': '"', '\\': '\\', $: '$$' }
 
-/** What `${NAME}` may refer to, before the file's own lines. The shell does not count: the project may be a stranger's. */
+/** What `${NAME}` may refer to, before the file's own lines. The shell does not count, as the project may be untrusted. */
 interface Scope {
   /** Of the project, whose `.env` supplies values. */
   readonly folder?: string | undefined
