@@ -12,7 +12,7 @@ const resource = etcdMembersPruned('demo', { ...summarize('demo', new Map()), me
 
 /** cp3 has a pod without a controller, and its drain times out. */
 function makeCluster(unschedulable: true | null) {
-  const node = { spec: { unschedulable } }
+  const node = { spec: { unschedulable }, status: {} }
   const api = {
     get: async () => structuredClone(node),
     patch: async (_: unknown, patch: object) => Object.assign(node, patch),
