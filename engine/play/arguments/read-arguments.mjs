@@ -97,14 +97,6 @@ function translateFlag(command, message) {
 const hasFlag = ({ options }, flag) => options.some(({ long }) => long === flag)
 
 /**
- * Returns the arguments after the program's own file, whether zx or node runs it.
- * @param {string} file how its path ends
- * @param {readonly string[]} argv
- */
-export const argumentsAfter = (file, argv = process.argv) =>
-  argv.slice(argv.findIndex(argument => argument.endsWith(file)) + 1)
-
-/**
  * Turns commander's `(Did you mean --check?)` into a next step.
  * @param {string} hint
  */
