@@ -1399,7 +1399,7 @@ interface AptPackagesAbsentOptions {
   /** Default: the names, joined. */
   readonly id?: string;
 }
-/** Removes packages. By default their configuration and data stay. Fails if other packages need them. */
+/** Removes packages. By default their configuration and data stay. Removes none if other packages need one of them. */
 declare function aptPackagesAbsent(names: readonly string[], { id, purge: purges }?: AptPackagesAbsentOptions): Resource<PackagesState>;
 /** Installed packages that no upgrade may change. */
 declare const aptHold: (names: readonly string[]) => Resource<PackagesState>;
