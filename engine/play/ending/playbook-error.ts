@@ -55,17 +55,19 @@ export function reportRoleWarnings(run: { warnOnce(text: string): void }): void 
 /** Folders of the npm packages that the inventory names as roles: their lines count as the user's. */
 export const rolePackages = new Set<string>()
 
+/** `at name (PATH:1:2)` or `at PATH:1:2`, but not evaluated code. A path may have parentheses, as `lab (1)` does. */
+const framePattern =
+  /^\s+at (async )?(?:(?!(?:async )?(?:file:)?\/).*? \()?((?:file:\/\/)?\/.*)(?<!>):(\d+):(\d+)\)?$/gm
+
 /**
  * Returns the innermost stack line of the user's own code, e.g. `site.mjs:12:5`: not the library's, a package's or
  * Node's. The line that started the program and awaits its end does not count.
  */
 function placeInPlaybook(stack: string, isOurs = isLibrary): string | undefined {
-  const frames = [...stack.matchAll(/^\s+at (async )?(?:.*? \()?((?:file:\/\/)?\/[^()\n]*):(\d+):(\d+)\)?$/gm)].map(
-    ([, isAsync, file = '', line, column]) => {
-      const path = file.startsWith('file:') ? fileURLToPath(file.replace(/[?#].*$/, '')) : file
-      return { path, line, column, isAsync: isAsync !== undefined, isOurs: isOurs(path) }
-    },
-  )
+  const frames = [...stack.matchAll(framePattern)].map(([, isAsync, file = '', line, column]) => {
+    const path = file.startsWith('file:') ? fileURLToPath(file.replace(/[?#].*$/, '')) : file
+    return { path, line, column, isAsync: isAsync !== undefined, isOurs: isOurs(path) }
+  })
   const found = frames.find(
     ({ isOurs, isAsync }, i) => !isOurs && (!isAsync || frames.slice(i + 1).some(caller => caller.isOurs)),
   )
