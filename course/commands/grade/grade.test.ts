@@ -21,7 +21,10 @@ checks:
 `
 const request = 'GET /api/v1/namespaces/default/configmaps/web'
 const ready = { request: 'GET /readyz?verbose=' }
-const configMap = (title: string) => ({ request, body: { metadata: { name: 'web' }, data: { title } } })
+const configMap = (title: string) => ({
+  request,
+  body: { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'web' }, data: { title } },
+})
 
 let folder: string
 const at = (name: string) => join(folder, name)
