@@ -25,7 +25,7 @@ import { parseRubric } from './course/commands/grade/rubric.ts'
 const [, submissions, out] = process.argv
 const rubric = parseRubric('shop.yaml', 'name: shop\\nchecks: [{ id: web, points: 1, get: cm/web }]')
 async function run(args, options) {
-  if (args.includes('--check')) return { exit: 2, failures: [] }
+  if (args.includes('--check')) return { exit: 2, failures: [], events: [] }
   const outcome = await runCommand(args.map(arg => (arg === '--yes' ? '--check' : arg)), options)
   if (outcome.exit === 2) throw new Error('planned')
   return outcome
