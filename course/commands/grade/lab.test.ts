@@ -58,7 +58,8 @@ async function grade(checks: readonly string[], setup: Setup = {}) {
   onTestFinished(() => run.close())
   const reader = {
     readiness: async () => ({ ready: true, failing: [] }),
-    get: async ({ kind, name }: ObjectRef) => specs[name] && { kind, metadata: { name }, spec: specs[name] },
+    get: async ({ apiVersion, kind, name }: ObjectRef) =>
+      specs[name] && { apiVersion, kind, metadata: { name }, spec: specs[name] },
   }
   vi.spyOn(run.hosts, 'api').mockResolvedValue(present({ reader }) as never)
   await run.hosts.find()
