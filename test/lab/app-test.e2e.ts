@@ -78,7 +78,7 @@ test("an app's test passes, and finds mistakes with their causes", async () => {
   const apps = {
     good: appOf('good', 31020, checks),
     port: appOf('port', 31021, [api], { targetPort: 8000 }),
-    page: appOf('page', 31022, [{ http: 'service/web' }], { page: '/index.html' }),
+    home: appOf('home', 31022, [{ http: 'service/web' }], { page: '/index.html' }),
     login: appOf('login', 31023, [api], { password: 'tiger-lily\n' }),
     hang: appOf('hang', 31024, [hanging], { page: '/program' }),
   }
@@ -91,7 +91,7 @@ test("an app's test passes, and finds mistakes with their causes", async () => {
     70,
     [
       expect.stringMatching(/app port .*GET \/api .*got status 500.*ERROR api:5000/),
-      expect.stringMatching(/app page .*got status 500.*ERROR no file \/index.html/),
+      expect.stringMatching(/app home .*got status 500.*ERROR no file \/index.html/),
       expect.stringMatching(/app login .*got status 500.*ERROR no login with \*\*\*/),
       expect.stringMatching(/app hang .*timed out after 2/),
     ],
