@@ -97,7 +97,9 @@ test("an app's test passes, and finds mistakes with their causes", async () => {
     ],
   ])
   expect(noticesOf(up)).toContain('5 checks passed')
-  expect(await lab.kubectl("-n hang exec deployment/web -- sh -c 'cat /proc/[0-9]*/comm'")).not.toContain('sleep')
+  // The killed processes stay as zombies, because this program, as PID 1, reaps none.
+  const processes = await lab.kubectl("-n hang exec deployment/web -- sh -c 'cat /proc/[0-9]*/stat'")
+  expect(new Set(processes.match(/\(sleep\) \w/g))).toEqual(new Set(['(sleep) Z']))
 
   const status = await lab.run('status')
   const verdicts = status.events.flatMap(event => (event.type === 'notice' && event.data?.verdict) || [])
