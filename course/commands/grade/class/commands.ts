@@ -76,7 +76,7 @@ export function createEnvironments(home: string): Record<'init' | 'lab', NodeJS.
   mkdirSync(home, { recursive: true })
   writeFileSync(noLogins, '{ "auths": { "none.invalid": {} } }')
   // Compose may be installed as a plugin in the teacher's Docker configuration folder.
-  symlinkSync(join(DOCKER_CONFIG, 'cliFile-plugins'), join(home, 'cliFile-plugins'))
+  symlinkSync(join(DOCKER_CONFIG, 'cli-plugins'), join(home, 'cli-plugins'))
   const anonymous = { DOCKER_CONFIG: home, REGISTRY_AUTH_FILE: noLogins }
   const harmless = [
     ...listNetworkVariables(),
