@@ -4,7 +4,7 @@ import { usageError } from '../../../engine/errors.ts'
 import { truncateList } from '../../../engine/report/text.ts'
 import { checkMaximum, describeReplacement, requireMaximum, scalePoints } from './gradebook.ts'
 import { sumPoints } from './marks.ts'
-import { createMatcher, indexBy, listNames } from './matching.ts'
+import { createLookup, createMatcher, listNames } from './matching.ts'
 import { chooseEncoding, type Roster, type Student } from './roster.ts'
 import { listShippedRubrics, loadRubric, type Rubric } from './rubric.ts'
 import { cleanText, readSubmissions, type Submission, type SubmittedResult } from './submissions.ts'
@@ -153,7 +153,7 @@ function describeEdit({ total, checks }: SubmittedResult): string {
 /** The results sorted by student, then the submissions without a result. */
 function listRows(submissions: readonly Submission[], version: RubricVersion): readonly Row[] {
   const named = submissions.flatMap(({ results }) => results.filter(({ student }) => student !== ''))
-  const resultsOf = indexBy(named, ({ student }) => [student.toLowerCase()])
+  const resultsOf = createLookup(named, ({ student }) => [student.toLowerCase()])
   function describeVersion(result: SubmittedResult): string {
     const { name } = result.rubric
     if (belongsTo(result, version)) return isReplaced(result, version) ? 'an earlier version of the rubric' : ''
@@ -210,8 +210,8 @@ function joinRoster(
   const unmatched = rows
     .filter(row => !matchOf(row).student)
     .map(row => ({ ...row, notes: [describeCandidates(matchOf(row).candidates), ...row.notes] }))
-  const rowsOf = indexBy(rows, row => [matchOf(row).student])
-  const doubtfulRowsOf = indexBy(unmatched, row => matchOf(row).candidates)
+  const rowsOf = createLookup(rows, row => [matchOf(row).student])
+  const doubtfulRowsOf = createLookup(unmatched, row => matchOf(row).candidates)
   const columnIndex = column === undefined ? undefined : findColumn(roster, column)
   const outOf = scale ?? (columnIndex === undefined ? possible : requireMaximum(roster, columnIndex, possible))
   const unmarked: string[] = []

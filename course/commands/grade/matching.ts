@@ -1,4 +1,5 @@
 // Matches submissions to the students of a roster.
+import { indexBy } from '../../../kube/manifest/catalog.ts'
 import { keyOf, type Roster, type Student, splitWords } from './roster.ts'
 import type { Sender, Submission } from './submissions.ts'
 
@@ -17,9 +18,9 @@ export const listNames = ({ name, results }: Submission): readonly string[] => [
 /** Returns a function that matches by the platform's id, the file or folder name, and the name that the student typed. */
 export function createMatcher({ rows }: Roster): (submission: Submission) => Match {
   const students = rows.flatMap(({ student }) => student ?? [])
-  const withKey = indexBy(students, ({ keys }) => keys)
-  const withWord = indexBy(students, ({ words }) => words)
-  const withId = indexBy(students, ({ ids }) => Object.entries(ids).map(([platform, id]) => `${platform} ${id}`))
+  const withKey = createLookup(students, ({ keys }) => keys)
+  const withWord = createLookup(students, ({ words }) => words)
+  const withId = createLookup(students, ({ ids }) => Object.entries(ids).map(([platform, id]) => `${platform} ${id}`))
   const listSimilar = (name: string) => splitWords(name).flatMap(withWord).filter(resembles(name))
 
   return submission => {
@@ -37,9 +38,11 @@ export function createMatcher({ rows }: Roster): (submission: Submission) => Mat
 }
 
 /** Returns a function that finds the items with a key, in their order. */
-export function indexBy<T, Key>(items: readonly T[], keysOf: (item: T) => Iterable<Key>): (key: Key) => readonly T[] {
-  const index = new Map<Key, T[]>()
-  for (const item of items) for (const key of keysOf(item)) index.getOrInsert(key, []).push(item)
+export function createLookup<T, Key>(
+  items: readonly T[],
+  keysOf: (item: T) => Iterable<Key>,
+): (key: Key) => readonly T[] {
+  const index = indexBy(items, item => [...keysOf(item)])
   return key => index.get(key) ?? []
 }
 
