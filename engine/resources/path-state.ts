@@ -182,9 +182,10 @@ function indexOf(output: string): Index {
     else if (/^[!?*~&-] /.test(line)) marks.set(...splitOnce(line, '\t'))
     else if (/^[A-Za-z-]{13,30} \//.test(line)) flags.set(splitOnce(line, ' ')[1], splitOnce(line, ' ')[0])
     else if (/^\d+ \d+ \d+:\d+ /.test(line)) mounts.push(mountOf(line, 3))
-    else if (line.startsWith('^ '))
-      otherMounts.getOrInsert(basename(mountOf(line, 1).source), []).push(mountOf(line, 1))
-    else if (/^\\?[0-9a-f]{64} /.test(line)) hashes.set(...hashOf(line))
+    else if (line.startsWith('^ ')) {
+      const mount = mountOf(line, 1)
+      otherMounts.getOrInsert(basename(mount.source), []).push(mount)
+    } else if (/^\\?[0-9a-f]{64} /.test(line)) hashes.set(...hashOf(line))
     else if (isMissing.test(line)) errors.missing++
     else errors.other ??= line
   }

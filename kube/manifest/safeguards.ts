@@ -22,8 +22,9 @@ const isRecreated = (deployment: unknown): boolean => fieldAt(deployment, [...st
  * would then use the same files, and two pods that are tied to one node would need the same host port or memory.
  */
 export function withSafeStrategy(object: AnyObject, isNodeFull = false): AnyObject {
+  if (kindOf(object) !== 'Deployment') return object
   const isExclusive = runsDatabase(object) || (fileNodeOf(object) !== undefined && (isNodeFull || usesHostPort(object)))
-  if (kindOf(object) !== 'Deployment' || !isExclusive) return object
+  if (!isExclusive) return object
   const written = isRecreated(object) ? undefined : JSON.stringify(mappingAt(object, 'spec.strategy.rollingUpdate'))
   return withField(withField(object, rollingUpdatePath, written), strategyPath, { type: 'Recreate' })
 }
