@@ -44,6 +44,10 @@ export function findBypasses(pattern: RegExp, allowed: Readonly<Record<string, s
   ]
 }
 
+/** The `allowed` of `findBypasses`, for a list in which many files share a reason. */
+export const toReasonsByFile = (filesByReason: Readonly<Record<string, readonly string[]>>): Record<string, string> =>
+  Object.fromEntries(Object.entries(filesByReason).flatMap(([reason, files]) => files.map(file => [file, reason])))
+
 async function readSources(): Promise<Source[]> {
   const found: Source[] = []
   for (const folder of folders) {

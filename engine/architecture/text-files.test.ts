@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { findBypasses } from './sources.ts'
+import { findBypasses, toReasonsByFile } from './sources.ts'
 
 /** Files in /proc, and those that ship beside the code, are nobody's to save. */
 const plainRead =
@@ -57,6 +57,5 @@ const filesByReason: Readonly<Record<string, readonly string[]>> = {
 }
 
 test("a user's text file is decoded by engine/state/text-file.ts", () => {
-  const allowed = Object.entries(filesByReason).flatMap(([reason, files]) => files.map(file => [file, reason]))
-  expect(findBypasses(plainRead, Object.fromEntries(allowed)).filter(line => !ownFolders.test(line))).toEqual([])
+  expect(findBypasses(plainRead, toReasonsByFile(filesByReason)).filter(line => !ownFolders.test(line))).toEqual([])
 })

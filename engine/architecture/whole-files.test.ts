@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { findBypasses } from './sources.ts'
+import { findBypasses, toReasonsByFile } from './sources.ts'
 
 /** Logs are appended to, and may end anywhere. */
 const plainWrite = /(?<![.\w])(writeFile|copyFile|createWriteStream)(Sync)?\(|'write-file-atomic'/
@@ -44,8 +44,9 @@ const filesByReason: Readonly<Record<string, readonly string[]>> = {
 }
 
 test('a file on this machine is written by engine/state/atomic.ts, whole or not at all', () => {
-  const allowed = Object.entries(filesByReason).flatMap(([reason, files]) => files.map(file => [file, reason]))
-  expect(findBypasses(plainWrite, Object.fromEntries(allowed)).filter(line => !scratchFolders.test(line))).toEqual([])
+  expect(findBypasses(plainWrite, toReasonsByFile(filesByReason)).filter(line => !scratchFolders.test(line))).toEqual(
+    [],
+  )
 })
 
 test('a record is parsed by engine/state/atomic.ts, which names a damaged one', () => {
