@@ -15,12 +15,12 @@ export interface Contradiction {
 }
 
 /** What a resource wants of one subject, by attribute. */
-type Wishes = Readonly<Record<string, Change['after']>>
+type DesiredValues = Readonly<Record<string, Change['after']>>
 
 const changesFrom = (resource: AnyResource, state: Present<unknown> | Absent): readonly Change[] =>
   resource.diff(state, { change: () => false })
 
-const toWishes = (changes: readonly Change[]): Wishes =>
+const toDesiredValues = (changes: readonly Change[]): DesiredValues =>
   Object.fromEntries(withoutHashes(changes).map(({ attribute, after }) => [attribute, after]))
 
 const isPath = ({ kind }: AnyResource): boolean => kind === 'file' || kind === 'directory'
@@ -31,38 +31,38 @@ export function subjectsOf(resource: AnyResource): readonly string[] {
   // These may be skipped, are undone on purpose, add up, or manage the target of a link.
   if (attempt || around || joinsAcrossPlays || probe.of !== 'host' || probe.keys.includes(`follow ${id}`)) return []
   if (isPath(resource)) return [`${kind} ${id}`]
-  if (!Object.hasOwn(wishesByKind, kind)) return []
-  return [...Object.keys(wishesByKind[kind]?.(resource) ?? {}), ...partsOf(resource).map(({ name }) => `file ${name}`)]
+  if (!Object.hasOwn(desiredByKind, kind)) return []
+  return [...Object.keys(desiredByKind[kind]?.(resource) ?? {}), ...partsOf(resource).map(({ name }) => `file ${name}`)]
 }
 
 /** The files that it writes whole. */
 const partsOf = (resource: AnyResource): readonly TextPart[] => resource.texts?.(absent) ?? []
 
-const existenceOf = (resource: AnyResource): Wishes => ({
+const existenceOf = (resource: AnyResource): DesiredValues => ({
   state: resource.texts || changesFrom(resource, absent).length > 0 ? 'present' : 'absent',
 })
 
 const onlyExistence = (resource: AnyResource) => ({ [`${resource.kind} ${resource.id}`]: existenceOf(resource) })
 
 /** Memberships add up, and hashes of one password differ. */
-function accountWishes(resource: AnyResource) {
+function desiredOfAccount(resource: AnyResource) {
   const settings = changesFrom(resource, absent).filter(
     ({ attribute, after }) => !['groups', 'password'].includes(attribute) && after !== 'chosen by the host',
   )
-  return { [`${resource.kind} ${resource.id}`]: { ...existenceOf(resource), ...toWishes(settings) } }
+  return { [`${resource.kind} ${resource.id}`]: { ...existenceOf(resource), ...toDesiredValues(settings) } }
 }
 
 const busyUnit = present({ load: 'loaded', active: 'active', enabled: 'enabled', stale: [], file: null, mounted: null })
 
-/** For each kind that can contradict another declaration: its wishes, by subject. */
-const wishesByKind: Readonly<Record<string, (resource: AnyResource) => Readonly<Record<string, Wishes>>>> = {
+/** For each kind that can contradict another declaration: its desired values, by subject. */
+const desiredByKind: Readonly<Record<string, (resource: AnyResource) => Readonly<Record<string, DesiredValues>>>> = {
   'apt-packages'(resource) {
     const installed = changesFrom(resource, absent).map(({ attribute }) => attribute)
     const names = installed.length > 0 || resource.probe.of !== 'host' ? installed : resource.probe.keys
     return Object.fromEntries(names.map(name => [`package ${name}`, existenceOf(resource)]))
   },
   'apt-repository': onlyExistence,
-  group: accountWishes,
+  group: desiredOfAccount,
   mount: onlyExistence,
   // Its options are known before the addresses in its file are.
   'nfs-export': resource => ({ [`nfs-export ${resource.id}`]: { ...existenceOf(resource), ...Object(resource.wish) } }),
@@ -75,22 +75,22 @@ const wishesByKind: Readonly<Record<string, (resource: AnyResource) => Readonly<
   'systemd-unit'(resource) {
     const changes = [absent, busyUnit].flatMap(state => changesFrom(resource, state))
     const settings = changes.filter(({ attribute }) => attribute === 'enabled' || attribute === 'running')
-    return { [`systemd-unit ${resource.id}`]: toWishes(settings) }
+    return { [`systemd-unit ${resource.id}`]: toDesiredValues(settings) }
   },
-  user: accountWishes,
+  user: desiredOfAccount,
 }
 
-function wishesOf(resource: AnyResource, subject: string): Wishes {
+function desiredOf(resource: AnyResource, subject: string): DesiredValues {
   if (isPath(resource)) {
     const changes = changesFrom(resource, absent)
     if (editsOf(resource))
-      return changes.length === 0 ? {} : { state: 'present', ...toWishes(changes.filter(isOwnership)) }
+      return changes.length === 0 ? {} : { state: 'present', ...toDesiredValues(changes.filter(isOwnership)) }
     const kept = changes.filter(({ attribute }) => !leavesOpen(resource, attribute))
-    return { ...(changes.length > 0 && { type: resource.kind }), ...existenceOf(resource), ...toWishes(kept) }
+    return { ...(changes.length > 0 && { type: resource.kind }), ...existenceOf(resource), ...toDesiredValues(kept) }
   }
   const part = findPart(resource, subject)
-  if (!part) return wishesByKind[resource.kind]?.(resource)[subject] ?? {}
-  return { state: 'present', ...(!part.hidden && toWishes(compare({ content: digest(part.after) }, {}))) }
+  if (!part) return desiredByKind[resource.kind]?.(resource)[subject] ?? {}
+  return { state: 'present', ...(!part.hidden && toDesiredValues(compare({ content: digest(part.after) }, {}))) }
 }
 
 const isLate = (value: Change['after']): boolean => 'late' in Object(value)
@@ -105,7 +105,7 @@ const findPart = (resource: AnyResource, subject: string): TextPart | undefined 
 
 /** Compares what two resources want of a subject that both declare. */
 export function findContradiction(one: AnyResource, other: AnyResource, subject: string): Contradiction | undefined {
-  const [mine, theirs] = [wishesOf(one, subject), wishesOf(other, subject)]
+  const [mine, theirs] = [desiredOf(one, subject), desiredOf(other, subject)]
   const differing = Object.entries(mine).flatMap(([attribute, value]) => {
     const against = theirs[attribute]
     if (against === undefined || isDeepStrictEqual(value, against)) return []
@@ -131,7 +131,7 @@ function findUndoneEdit(editor: AnyResource, writer: AnyResource, subject: strin
       const both = [...otherEdits, ...edits].reduce(applyEdit, '')
       return otherEdits.reduce(applyEdit, both) === both ? undefined : certain
     }
-    if (wishesOf(writer, subject).content === undefined) return undefined
+    if (desiredOf(writer, subject).content === undefined) return undefined
     const part = findPart(writer, subject)
     if (!part || part.hidden || part.size || known(part.after) === undefined)
       return edits.some(isInsertion) ? { attribute: 'content', isGuess: true } : undefined

@@ -59,11 +59,11 @@ function findPipes(node: SyntaxNode, isHandled = false): readonly Pipe[] {
   return pipes
 }
 
-const wordsOf = (node: SyntaxNode | undefined): readonly string[] =>
+const readArgv = (node: SyntaxNode | undefined): readonly string[] =>
   node?.type === 'Command' && node.name ? [node.name.value, ...node.args.map(({ text }) => text)] : []
 
 function isGrepWith(option: RegExp, node: SyntaxNode | undefined): boolean {
-  const [name = '', ...args] = wordsOf(node)
+  const [name = '', ...args] = readArgv(node)
   return /(^|\/)[ef]?grep$/.test(name) && args.some(arg => option.test(arg))
 }
 
@@ -85,7 +85,7 @@ function findFinalSearch(node: SyntaxNode | undefined): SyntaxNode | undefined {
 
 /** Programs such as curl and Python do not die of SIGPIPE when these have read enough, but exit with an error. */
 function stopsReading(node: SyntaxNode): boolean {
-  const [path = '', ...args] = wordsOf(node)
+  const [path = '', ...args] = readArgv(node)
   const name = path.replace(/.*\//, '')
   const quits = name === 'sed' ? /[\d/;{]\s*[qQ]\b/ : /^[gm]?awk$/.test(name) ? /\bexit\b(?!\s*\(?[1-9])/ : undefined
   return name === 'head' || isGrepWith(/^-[a-zA-Z]*m|^--max-count/, node) || args.some(arg => quits?.test(arg))
@@ -93,7 +93,7 @@ function stopsReading(node: SyntaxNode): boolean {
 
 /** These exit 1 to say that nothing matches, or that their inputs differ. */
 const answersByStatus = (node: SyntaxNode): boolean =>
-  /(^|\/)([efpz]?grep|pidof|diff|cmp)$/.test(wordsOf(node)[0] ?? '')
+  /(^|\/)([efpz]?grep|pidof|diff|cmp)$/.test(readArgv(node)[0] ?? '')
 
 /** Returns texts to insert, each with its position. */
 function instrument(
@@ -103,7 +103,7 @@ function instrument(
 ): readonly (readonly [number, string])[] {
   const judge = `andamio_judge ${commands.length}${purpose === 'value' && !isHandled ? ` tell >&${failures}` : ''}`
   return commands.flatMap((command, index) => {
-    const name = /^[\w./-]+$/.exec(wordsOf(command)[0] ?? '')?.[0] ?? `part ${index + 1}`
+    const name = /^[\w./-]+$/.exec(readArgv(command)[0] ?? '')?.[0] ?? `part ${index + 1}`
     const allowed = purpose !== 'action' && answersByStatus(command) ? 1 : 0
     const report = `${index + 1} ${stopsReading(command) ? 'stops' : 'reads'} ${allowed} ${name}`
     const start = `${index === 0 ? '{ ( andamio_begin && :; ' : ''}( andamio_watch ${quote(report)} && :; ( `

@@ -7,7 +7,7 @@ import '../../engine/process/node-version.mjs'
 async function main() {
   if (!hasWorkingFolder()) {
     process.stderr.write('error   The current folder no longer exists\n')
-    process.stderr.write('next    Change to another one. If it was created anew, enter it again: cd "$PWD"\n')
+    process.stderr.write('next    Change to another one. If it was recreated, enter it again: cd "$PWD"\n')
     process.exitCode = 64
     return
   }

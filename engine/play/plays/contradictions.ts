@@ -13,7 +13,7 @@ interface Declared extends RoleResource {
 const isUsers = ({ resource }: RoleResource): boolean => resource.site !== undefined
 
 /** All that the plays have declared for one host. Shipped roles are not compared with each other. */
-export class HostWishes {
+export class ContradictionCheck {
   readonly #run: Run
   readonly #host: string
   readonly #roles = new Set<string>()

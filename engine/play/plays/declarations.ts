@@ -3,7 +3,7 @@ import type { AnyResource } from '../../resource/resource.ts'
 import { pathsOf } from '../../resources/folder-pruned.ts'
 import { PlaybookError } from '../ending/playbook-error.ts'
 import type { Run } from '../run/run.ts'
-import { HostWishes } from './contradictions.ts'
+import { ContradictionCheck } from './contradictions.ts'
 import type { RoleResource } from './role-evaluation.ts'
 
 interface Placed {
@@ -22,7 +22,7 @@ export function declarationsOn(run: Run, host: string): Declarations {
 }
 
 class Declarations {
-  readonly wishes: HostWishes
+  readonly contradictions: ContradictionCheck
   readonly #run: Run
   /** Of commands with `freshAfter`, by role and id. */
   readonly #definitions = new Map<string, string>()
@@ -30,7 +30,7 @@ class Declarations {
   readonly #withinReads: Placed[] = []
 
   constructor(run: Run, host: string) {
-    this.wishes = new HostWishes(run, host)
+    this.contradictions = new ContradictionCheck(run, host)
     this.#run = run
   }
 

@@ -105,7 +105,7 @@ export async function playList(
     const folds = assignFolds(run.foldRule, target, roleOf, roles)
     reportRoleWarnings(run)
     validateFreshAfter(list)
-    if (isHost && !surrounds) declarations.wishes.addPlay(play, declared)
+    if (isHost && !surrounds) declarations.contradictions.addPlay(play, declared)
     for (const [resource, role] of roleOf) validateResource(resource, role)
     // Prefetched state does not reflect what the plays since then would change on other hosts.
     const readAhead = list.some(({ readsFrom }) => readsFrom) ? undefined : prefetched?.answers
@@ -141,7 +141,7 @@ export async function playList(
           reportRoleWarnings(run)
           validateFreshAfter(admitted, [...roleOf.keys()])
           if (isHost && !surrounds)
-            declarations.wishes.addRead(
+            declarations.contradictions.addRead(
               play,
               admitted.map(resource => ({ role, resource })),
             )

@@ -7,7 +7,7 @@ import { formatNameRanges } from '../../report/text.ts'
 import { failureOf } from '../ending/stop.ts'
 import type { AnyRole } from '../roles/role.ts'
 import type { Run } from '../run/run.ts'
-import { HostWishes } from './contradictions.ts'
+import { ContradictionCheck } from './contradictions.ts'
 import { describeSkip, groupShadowsHost, needsOf, playInBatches } from './play.ts'
 import { playList } from './play-roles.ts'
 import {
@@ -102,7 +102,7 @@ function refuseContradictions(run: Run, host: string, assignments: readonly Assi
   const isShipped = ({ name }: AnyRole) => !assignments.some(({ role }) => role.name === name)
   if (!run.playbook.steps.some(step => step.rolesOn?.(run, host).some(isShipped))) return
   try {
-    new HostWishes(run, host).checkAhead()
+    new ContradictionCheck(run, host).checkAhead()
   } catch (error) {
     throw usageError(failureOf(error))
   }
@@ -212,7 +212,7 @@ async function performPlay(
   )
 }
 
-/** Throws if two uses of one role disagree about a resource. `HostWishes` compares different roles. */
+/** Throws if two uses of one role disagree about a resource. `ContradictionCheck` compares different roles. */
 function compareStages(wanted: readonly RoleResource[], others: readonly RoleResource[]): void {
   const both = [...others, ...wanted]
   for (const name of new Set(wanted.map(({ role }) => role))) mergeDuplicates(both.filter(({ role }) => role === name))
