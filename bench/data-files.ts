@@ -8,6 +8,7 @@ import { mkdtempDisposableSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Files, writeFiles } from '../engine/testing/files.ts'
+import { currentCommit, medianSeconds, type Sample, saveResults } from './results.ts'
 
 const cli = join(import.meta.dirname, '../playbooks/lib/cli.mjs')
 
@@ -24,28 +25,31 @@ function makeData(count: number, more: object = {}): Files {
   return Object.fromEntries(Array.from({ length: count }, (_, index) => [`data/${index}.json`, text]))
 }
 
-/** The median of five runs, in seconds. */
-function timeInit(data: Files): number {
+function timeInit(data: Files): readonly Sample[] {
   using scratch = mkdtempDisposableSync(join(tmpdir(), 'andamio-bench-'))
   const cwd = join(scratch.path, 'web')
   writeFiles(cwd, { ...project, ...data })
   const env = { ...process.env, XDG_STATE_HOME: join(scratch.path, 'state') }
-  const times = Array.from({ length: 5 }, () => {
+  return Array.from({ length: 5 }, () => {
     rmSync(join(cwd, 'andamio.yaml'), { force: true })
     const start = performance.now()
     execFileSync(process.execPath, [cli, 'init', '--from', 'single'], { cwd, env })
-    return (performance.now() - start) / 1000
+    return { seconds: Math.round(performance.now() - start) / 1000 }
   })
-  return times.sort((one, other) => one - other)[2] ?? Number.NaN
 }
 
-const without = timeInit({})
+const samples: Record<string, readonly Sample[]> = { 'no data': timeInit({}) }
+const without = medianSeconds(samples['no data'])
 console.log(`without data: ${without.toFixed(2)} s`)
 for (const [title, count, more] of [
   ['1,000 files', 1000, {}],
   ['105 files', 105, {}],
   ['7 files, with apiVersion too', 7, { apiVersion: 'v1' }],
 ] as const) {
-  const seconds = timeInit(makeData(count, more))
+  samples[title] = timeInit(makeData(count, more))
+  const seconds = medianSeconds(samples[title])
   console.log(`100 MB in ${title}: ${seconds.toFixed(2)} s, ratio ${(seconds / without).toFixed(2)}`)
 }
+await saveResults({
+  cells: [{ cell: 'init-data-files', title: '`init` beside 100 MB of JSON', commit: currentCommit(), samples }],
+})
