@@ -37,6 +37,17 @@ test('a port that opens only after the direct attempt has failed is direct all t
   expect(await ports.isDirect('node', port)).toBe(true)
 })
 
+test('a forwarded port carries what its client sends after the server has finished sending', async () => {
+  const received = Promise.withResolvers<Buffer>()
+  const server = createServer({ allowHalfOpen: true }, socket => received.resolve(buffer(socket.end('greeting'))))
+  const ports = directPorts(new Map([['node', loopback]]))
+  onTestFinished(() => ports.close())
+  const client = connect({ ...(await ports.forward(0, 'node', await listen(server))), allowHalfOpen: true })
+  await once(client.resume(), 'end')
+  client.end('upload')
+  expect(String(await received.promise)).toBe('upload')
+})
+
 describe('a forwarded port whose direct route is slower than its head start', () => {
   /** The direct route opens only once SSH has been tried. */
   async function useForward(tunnel: (port: number) => Promise<Duplex>) {

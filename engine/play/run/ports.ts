@@ -282,8 +282,9 @@ async function raceRoutes(address: SocketAddress, tunnel: () => Promise<Duplex>)
   return winner
 }
 
-/** Copies in both directions. Data that the remote end sent before it closed still reaches the client. */
+/** Copies in both directions, each to its own end. Data that the remote end sent before it closed still reaches the client. */
 export function relay(client: Socket, remote: Duplex): void {
+  client.allowHalfOpen = remote.allowHalfOpen = true
   remote.on('error', () => client.destroy()).on('close', () => client.destroySoon())
   client.on('error', () => client.destroy()).on('close', () => remote.destroy())
   if (client.destroyed) remote.destroy()
