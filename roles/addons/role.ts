@@ -1,23 +1,29 @@
 import { defineRole } from '../../engine/play/roles/role.ts'
 import type { Late } from '../../engine/resource/late.ts'
+import type { AnyResource } from '../../engine/resource/resource.ts'
 import { apiAddressOf } from '../../kube/api/cluster.ts'
 import { type AddonSettings, kubeadmAddon } from '../../kube/kubeadm/addons.ts'
 import { dnsSpread } from '../../kube/kubeadm/dns-spread.ts'
+import { Catalog } from '../../kube/manifest/catalog.ts'
+import { readFolder } from '../../kube/manifest/folders.ts'
+import { manifestResources } from '../../kube/manifest/pipeline.ts'
 import { upgradeOf } from '../../kube/upgrade/plan.ts'
+import { localHostsFact } from '../containerd/drop-ins.ts'
 
 export const proxyModes = ['iptables', 'nftables', 'ipvs']
 
 export const addons = defineRole({
   name: 'addons',
-  summary: 'Keeps kube-proxy and CoreDNS running.',
+  summary: 'Keeps kube-proxy and CoreDNS running, and gives probes more time on local hosts.',
   vars: {
     /** How kube-proxy routes Services: iptables, nftables or ipvs. */
     proxyMode: 'iptables',
     /** CoreDNS's whole configuration, in place of kubeadm's. */
     corefile: '',
   },
-  // CoreDNS reaches the API through kube-proxy.
   resources: (vars, { lab, asked }) => [
+    lab.fact(localHostsFact).value && probeTimeouts(lab.name),
+    // CoreDNS reaches the API through kube-proxy.
     kubeProxy(apiAddressOf(lab), vars),
     kubeadmAddon('CoreDNS', apiAddressOf(lab), vars),
     dnsSpread({
@@ -26,6 +32,10 @@ export const addons = defineRole({
     }),
   ],
 })
+
+/** Has its own catalog, because the plan trusts its checks less if the lab's objects include a mutating policy. */
+export const probeTimeouts = (lab: string): readonly AnyResource[] =>
+  manifestResources(new Catalog(lab, [readFolder('slow-hosts', {})]))
 
 type Addon = ReturnType<typeof kubeadmAddon>
 

@@ -39,6 +39,9 @@ export const writesFact = defineFact<boolean>('writes')
 /** True if only the health of the resources is probed, for which the tags of images do not matter. */
 export const healthOnlyFact = defineFact<boolean>('health only')
 
+/** The roles flannel and addons apply these. */
+const foldersOfOtherRoles = ['flannel', 'slow-hosts']
+
 export const manifests = defineRole({
   name: 'manifests',
   summary: 'Applies the manifests of systems and apps in order, and removes what they no longer name.',
@@ -69,8 +72,8 @@ export const manifests = defineRole({
     const owner = (folder: string): string => ownerOf(view.lab.name, folder)
     const selected = catalog.bundles.filter(({ system }) => system === only).map(({ name }) => owner(name))
     const prune: PruneOptions = {
-      // The role flannel applies its own folder, because the nodes depend on it.
-      includes: label => label !== owner('flannel') && (only === undefined || selected.includes(label)),
+      includes: label =>
+        !foldersOfOtherRoles.map(owner).includes(label) && (only === undefined || selected.includes(label)),
       data: view.asked.pruneData,
       storage: { owner: owner('volumes'), provisioner: 'andamio.dev/' },
     }
