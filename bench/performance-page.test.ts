@@ -67,6 +67,13 @@ it('shows the newest result that has enough rounds', () => {
   expect(performancePage(all)).toMatch(/8\.00 s.*5 rounds, 2026-11-22/s)
 })
 
+it('leaves out a result of a Node that the package refuses', () => {
+  const refused = { ...withRuns('2026-11-23', five(9)), versions: { node: 'v20.20.2' } }
+  const page = performancePage([refused, withRuns('2026-11-22', five(8))])
+  expect(page).toContain('8.00 s')
+  expect(page).not.toMatch(/9\.00 s|v20/)
+})
+
 it('mentions other load on the machine', () => {
   const loaded = five(2).map(run => ({ ...run, othersCpuSeconds: 2 }))
   expect(performancePage([withRuns('2026-11-23', loaded)])).toMatch(
@@ -79,19 +86,23 @@ it('docs/performance.md shows the saved results', async () => {
   expect(page).toBe(performancePage(await loadAllResults()))
 })
 
-it("the README's ratio to Ansible is the measured one", async () => {
+it("the README's times of five roles are the measured ones", async () => {
   const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8')
   const samples = findRun(await loadAllResults(), 'native-roles')?.main.samples
-  const ratio = medianSeconds(samples?.ansible) / medianSeconds(samples?.['andamio-installed'])
-  expect(readme.match(/[\d.]+ times as fast/g)).toEqual([`${ratio.toFixed(1)} times as fast`])
+  const [ours, pyinfra] = [samples?.['andamio-installed'], samples?.pyinfra].map(runs => medianSeconds(runs).toFixed(2))
+  const ansible = medianSeconds(samples?.ansible).toFixed(1)
+  expect(readme).toContain(`${ours} s, against Ansible's ${ansible} s and pyinfra's ${pyinfra} s`)
 })
 
-it.each(['edit-static', 'edit-python'])("the README's times of %s are the measured ones", async cell => {
-  const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8')
-  const samples = findRun(await loadAllResults(), cell)?.main.samples
-  const [ours, tilt] = [samples?.andamio, samples?.tilt].map(runs => medianSeconds(runs).toFixed(2))
-  expect(readme).toMatch(new RegExp(`${ours} s, against (Tilt's )?${tilt} s`))
-})
+it.each(['edit-static', 'edit-python', 'edit-compiled'])(
+  "the README's times of %s are the measured ones",
+  async cell => {
+    const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8')
+    const samples = findRun(await loadAllResults(), cell)?.main.samples
+    const [ours, tilt] = [samples?.andamio, samples?.tilt].map(runs => medianSeconds(runs).toFixed(2))
+    expect(readme).toMatch(new RegExp(`${ours} s, against (Tilt's )?${tilt} s`))
+  },
+)
 
 const cellOf = (cell: string, rest: Partial<ScenarioResult> = {}): ScenarioResult => ({
   cell,

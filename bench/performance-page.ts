@@ -1,5 +1,6 @@
 /** Renders docs/performance.md: the newest run of each benchmark in bench/results, with its method. */
 import { writeFile } from 'node:fs/promises'
+import manifest from '../package.json' with { type: 'json' }
 import type { ContenderName } from './peers/contenders.ts'
 import {
   findRun,
@@ -16,8 +17,12 @@ export async function writePerformancePage(): Promise<void> {
   await writeFile(new URL('../docs/performance.md', import.meta.url), performancePage(await loadAllResults()))
 }
 
-/** `all` is ordered newest first. Whatever has no result is left out. */
-export function performancePage(all: readonly Results[]): string {
+const oldestNode = Number(/\d+/.exec(manifest.engines.node))
+const ranOnSupportedNode = ({ versions }: Results): boolean => Number(/\d+/.exec(versions.node ?? '')) >= oldestNode
+
+/** `saved` is ordered newest first. Whatever has no result on a supported Node is left out. */
+export function performancePage(saved: readonly Results[]): string {
+  const all = saved.filter(ranOnSupportedNode)
   const sections = Object.entries({
     'Hosts of native speed': [renderNativeHosts(all)],
     'Slow hosts': [renderSlowHosts(all)],
@@ -34,8 +39,8 @@ export function performancePage(all: readonly Results[]): string {
 andamio reads the whole state of a host in one round trip. So it gains most on *converged* hosts, where nothing has to
 change, and least where apt or the network does the work.
 
-Each table is from one run on one machine, which also ran the hosts. Machines differ, so compare only within a table.
-Repeated times are medians, and ratios refer to the bold time. [bench/results](../bench/results) has the samples and commits.
+Each table is from one run on one machine, which also ran the hosts, so compare only within a table. Times are medians,
+and ratios refer to the bold time. [bench/results](../bench/results) has the samples and commits.
 
 ${sections.join('\n\n')}
 `
@@ -144,11 +149,11 @@ function renderFirstLab(all: readonly Results[]): string | undefined {
     return `- ${subject} takes **${Math.round(first.seconds / 60)} min**${cpuTime} ${source}.`
   })
   if (lines.length === 0) return undefined
-  return `With empty caches, \`up\` first builds the mirror. These are separate runs for the default lab:
+  return `With empty caches, \`up\` first builds the mirror. For the default lab:
 
 ${lines.join('\n')}
 
-Downloads came from a stand-in on loopback. A real network and KVM have not been measured.`
+With \`--downloads\`, a stand-in on loopback serves the releases. A real network and KVM have not been measured.`
 }
 
 function renderDay(all: readonly Results[]): string | undefined {
@@ -183,7 +188,7 @@ function renderEdits(all: readonly Results[]): string | undefined {
   return `${formatComparison(run.cells, { '`up --watch`': ['andamio'], [`Tilt ${run.versions.tilt}`]: ['tilt'] })}
 
 From saving to the new response, on User Mode Linux, with the same buildah and registry. Tilt uses \`live_update\` for the first two
-${formatSource('node bench/edit.ts', run)}.`
+${formatSource('node bench/edit.ts', run, Math.min(...run.cells.map(roundsOf)))}.`
 }
 
 function renderIdleWatch(all: readonly Results[]): string | undefined {
@@ -216,16 +221,14 @@ ${formatSource('node bench/stream-memory.ts', run)}.`
 function renderManifests(all: readonly Results[]): string | undefined {
   const run = findRun(all, 'manifests-first', /^manifests-/)
   if (!run) return undefined
-  const columns = {
-    'andamio, 500 objects': ['andamio'],
-    '`kubectl apply --server-side`, 500': ['kubectl'],
-    'andamio, 5,000, once': ['andamio-5000'],
-  }
+  const columns = { 'andamio, 500 objects': ['andamio'], '`kubectl apply --server-side`': ['kubectl'] }
+  const tenfold = run.cells.map(({ samples }) => formatTime(samples['andamio-5000']))
   return `${formatComparison(run.cells, columns)}
 
 A real API server and etcd on loopback, without fsync or controllers
 ${formatSource('node bench/manifests.ts', run, run.main.samples.andamio?.length)}.${formatOtherLoad(run)}
-kubectl's time includes its start. andamio's includes the search for objects to prune, but neither its start nor a login.`
+kubectl's time includes its start. andamio's includes the search for objects to prune, but neither its start nor a login.
+With 5,000 objects, single runs of andamio take ${tenfold.join(' and ')}.`
 }
 
 function renderFolders(all: readonly Results[]): string | undefined {
