@@ -7,8 +7,8 @@ import { exitMeanings, sharedFlags } from '../engine/play/arguments/option-list.
 const cwd = fileURLToPath(new URL('..', import.meta.url))
 const readHelp = (...args: string[]): string =>
   execFileSync(process.execPath, ['playbooks/lib/cli.mjs', 'help', ...args], { cwd, encoding: 'utf8' }).replace(
-    /npx zx playbooks\/(\w+)\.mjs/g,
-    'npx andamio $1',
+    /npx (?:zx playbooks\/(\w+)\.mjs|andamio ([\w-]+))/g,
+    'andamio $1$2',
   )
 
 type Row = readonly [term: string, meaning: string]
@@ -38,6 +38,9 @@ const common = Object.values(sharedFlags).map(({ flags, help }): Row => [flags, 
 const isCommon = ([term, meaning]: Row): boolean =>
   common.some(([flags, help]) => flags === term && meaning.startsWith(help))
 
+/** An example whose values all belong to `--inventory` only repeats the tables above it. */
+const showsValues = ([line]: Row): boolean => !/^andamio [\w-]+( --inventory \S+| --[\w-]+)*$/.test(line)
+
 function describeCommand(name: string): readonly string[] {
   const help = readHelp(name)
   const [usage = '', summary] = help.split('\n\n')
@@ -48,10 +51,10 @@ function describeCommand(name: string): readonly string[] {
   const exits = rowsOf(help, 'Exit codes').map(([status]) => status)
   return [
     `### ${name}\n\`${usage.replace('Usage: ', '')}\``,
-    `${summary}`,
+    `${summary}`.replaceAll('\n', ' '),
     ...tabulate('argument', [...rowsOf(help, 'Arguments'), ...options.filter(row => !isCommon(row))]),
-    `Common options: ${shared.join(', ') || 'none'}. Exit codes: ${exits.join(', ')}.`,
-    ...tabulate('example', rowsOf(help, 'Examples')),
+    `${shared.length > 0 ? `Common options: ${shared.join(', ')}. ` : ''}Exit codes: ${exits.join(', ')}.`,
+    ...tabulate('example', rowsOf(help, 'Examples').filter(showsValues)),
   ]
 }
 
@@ -62,7 +65,7 @@ test('the command reference is current (vitest -u writes it)', { timeout: 180_00
     names: rowsOf(help, title).map(([name]) => name),
   }))
   const page = [
-    '# Commands\n<!-- Generated: npx vitest run playbooks/commands.test.ts -u -->\n`npx andamio help COMMAND` prints the same. In a checkout, `npx zx playbooks/up.mjs` is another way to say `npx andamio up`.',
+    '# Commands\n<!-- Generated: npx vitest run playbooks/commands.test.ts -u -->\n`andamio help COMMAND` prints the same, with more examples.',
     groups.map(({ title, names }) => `- ${title}: ${names.map(name => `[${name}](#${name})`).join(', ')}`).join('\n'),
     '## Common options and exit codes',
     ...tabulate('option', common),

@@ -40,37 +40,47 @@ const declarations = readdirSync(folder)
   .concat('../shell/sh.ts')
   .flatMap(name => parseDeclarations(readFileSync(new URL(name, folder), 'utf8')))
 
+const functions = Object.keys(catalogue)
+  .sort()
+  .flatMap(name => lookUp(name) ?? [])
+
 export function renderReference(): string {
-  const functions = Object.keys(catalogue)
-    .sort()
-    .flatMap(name => lookUp(name) ?? [])
   return `# Resources
 <!-- Generated from engine/resources: npx vitest run engine/resources/reference.test.ts --update -->
 Everything that a role can list, from \`import { resources } from 'andamio'\`.
 
-${functions.map(({ name }) => `[${name}](#${name.toLowerCase()})`).join(' · ')}
+${functions.map(({ name }) => `[${name}](#${name.toLowerCase()})`).join(', ')}
 
 - An option with \`?\` may be left out. A \`path\` is absolute, on the host.
 - \`Eventual<T>\` is a value, or a late value that is known only during the run, such as \`lab.addressOf('web')\`.
 - \`Content\` is text, bytes or a \`Secret\`, and may be late.
 - A \`Ref\` is another resource; \`Refs\` may be nested lists of them. \`after\` names earlier resources that may alter the
-  state of this one, so that it is probed again after them.
+  state of this one, so that its state is read again after them.
 
-${functions.map(renderFunction).join('\n\n')}
+${linkRepeatedComments(functions.map(renderFunction)).join('\n\n')}
 `
+}
+
+/** An option that several functions share is explained at the first, unless a link would be no shorter. */
+function linkRepeatedComments(entries: readonly string[]): readonly string[] {
+  const explainedAt = new Map<string, string>()
+  return entries.map(entry => {
+    const name = `${/\w+/.exec(entry)}`
+    return entry.replace(/^(\| `[^`]*` \| `[^`]*` \| ).{45,}$/gm, (row, option: string) => {
+      const first = explainedAt.getOrInsert(row, name)
+      return first === name ? row : `${option}See [${first}](#${first.toLowerCase()}). |`
+    })
+  })
 }
 
 /** Every parameter and option of the catalogue's functions, as the reference shows it. */
 export function listOptions(): readonly (Option & { readonly of: string })[] {
-  return renderReference()
-    .split('\n## ')
-    .slice(1)
-    .flatMap(entry => {
-      const [of = '', signature = ''] = entry.split('\n')
-      const parameters = signature.matchAll(/(\w+)\??: ([^,)]+)()/g)
-      const options = entry.replaceAll('\\|', '|').matchAll(/^\| `(\w+)\??`[^|]* \| `(.*?)` \| (.*)\|$/gm)
-      return [...parameters, ...options].map(([, name = '', type = '', comment = '']) => ({ of, name, type, comment }))
-    })
+  return functions.map(renderFunction).flatMap(entry => {
+    const [of = '', signature = ''] = entry.slice('## '.length).split('\n')
+    const parameters = signature.matchAll(/(\w+)\??: ([^,)]+)()/g)
+    const options = entry.replaceAll('\\|', '|').matchAll(/^\| `(\w+)\??`[^|]* \| `(.*?)` \| (.*)\|$/gm)
+    return [...parameters, ...options].map(([, name = '', type = '', comment = '']) => ({ of, name, type, comment }))
+  })
 }
 
 function parseDeclarations(source: string): readonly Declaration[] {
@@ -131,8 +141,9 @@ function renderTypes(text: string, source: string, seen: Set<string>): readonly 
     const options = isUnion ? [] : optionsOf(type.node, type.source)
     if (options.length === 0) return renderTypes(type.source.slice(type.node.start, type.node.end), type.source, seen)
     const rows = options.map(option => [option.name, `\`${option.type}\``, option.comment])
-    const table = [[name, 'type', type.comment], ['---', '---', '---'], ...rows]
+    const table = [[name, 'type', type.comment], ...rows]
       .map(cells => `| ${cells.map(cell => cell.replaceAll('|', '\\|')).join(' | ')} |`)
+      .toSpliced(1, 0, '|---|---|---|')
       .join('\n')
     return [table, ...renderTypes(options.map(option => option.type).join(), type.source, seen)]
   })
