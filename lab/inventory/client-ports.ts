@@ -7,6 +7,7 @@ import type { KubeObject, Service } from '../../kube/api/objects.ts'
 import { ownerLabelOf, ownerOf } from '../../kube/manifest/ownership.ts'
 import { stringsAt } from '../../kube/manifest/references.ts'
 import { loadBalancerHostOf } from '../../roles/load-balancer/role.ts'
+import { hasSourceRanges, isServedAt } from '../../systems/service-lb/ports.ts'
 import { systems, systemsIn } from './lab-systems.ts'
 import { type WebAccess, withBrowserUrls } from './web-names.ts'
 
@@ -99,10 +100,18 @@ export function clientPortOf(
 ): number | undefined {
   if (!isOwnLoadBalancer(run, service)) return nodePort
   if (!isDirect) return loadBalancerPorts(run, services).find(each => each.port === nodePort)?.localPort ?? nodePort
+  return answersAtOwnPort(run, service, port) ? port : nodePort
+}
+
+/** Whether its address on a node would be its NodePort, where anybody gets in. `up` then names that of `forward`. */
+export const bypassesSourceRanges = (run: Run, service: Service, { port }: ServicePort): boolean =>
+  hasSourceRanges(service) && !answersAtOwnPort(run, service, port)
+
+function answersAtOwnPort(run: Run, service: Service, port: number): boolean {
   const node = pickNode(run)
   // AWS translates a host's public address into its private one.
   const address = run.lab.provider === 'ec2' ? run.view(node).lab.addressOf(node).value : run.ports.addressOf(node)
-  return stringsAt(service, 'spec.externalIPs').includes(address ?? '') ? port : nodePort
+  return isServedAt(service, address ?? '', port) || stringsAt(service, 'spec.externalIPs').includes(address ?? '')
 }
 
 /** Whether the object is the cluster's DNS, or part of a system that andamio ships, and so not the user's. */

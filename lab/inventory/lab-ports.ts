@@ -7,9 +7,9 @@ import { labRegistry } from '../../kube/registry/identity.ts'
 import { type AnySystem, type UsedSystem, usedSystems } from '../../kube/systems/system.ts'
 import type { OpenPort, TrafficSource } from '../../providers/ec2/lab.ts'
 import { loadBalancer } from '../../roles/load-balancer/role.ts'
-import { assignOwnPorts } from '../../roles/manifests/own-ports.ts'
 import { nameServer } from '../../roles/name-server/role.ts'
 import { nfsServer } from '../../roles/nfs-server/role.ts'
+import { reservePorts } from '../../systems/service-lb/ports.ts'
 import { systems } from './lab-systems.ts'
 
 const nodes = { group: 'cluster' }
@@ -64,11 +64,10 @@ const portsOfSystems = (lab: LabHosts, known: readonly AnySystem[]): readonly Op
     ...Object.entries(opensOnControlPlanes).map(([what, port]) => open(controlPlaneGroup, nodes, 'tcp', port, what)),
   ])
 
-/** Those in the range of the NodePorts are open already. */
+/** NodePorts are open already for TCP. */
 const portsOfLoadBalancers = (lab: LabHosts, known: readonly AnySystem[]): readonly OpenPort[] =>
-  [...assignOwnPorts(inventoryView(lab, 'lab'), systemsInInventory(lab, known)).values()]
-    .flat()
-    .filter(({ port, nodePort, protocol }) => Number.isInteger(port) && port !== nodePort && protocol !== 'SCTP')
+  reservePorts(inventoryView(lab, 'lab'), systemsInInventory(lab, known))
+    .filter(({ port, nodePort, protocol }) => port !== nodePort || protocol === 'UDP')
     .map(({ port, protocol }) =>
       open(controlPlaneGroup, 'clients', protocol === 'UDP' ? 'udp' : 'tcp', port, 'LoadBalancer of an app'),
     )

@@ -43,6 +43,7 @@ import { keptTagFact } from '../../roles/images/role.ts'
 import { healthOnlyFact, prunedFact, writesFact } from '../../roles/manifests/role.ts'
 import { leavingNodesFact } from '../../roles/nfs-server/role.ts'
 import { announcesDefaultRangeFact, hasOwnNetwork } from '../../systems/metallb/pool.ts'
+import { keepsMetalLbFact } from '../../systems/metallb/presence.ts'
 import { backupsOf } from '../commands/backup/loss-prompt.ts'
 import type { Mode } from '../commands/command.ts'
 import { adviseRecovery } from '../commands/status/recovery.ts'
@@ -51,6 +52,7 @@ import { buildOf, locateLab } from '../identity/locate.ts'
 import { providerFor } from '../inventory/providers.ts'
 import { keepUserImages } from '../migrations/03-image-tags.ts'
 import { credentialFacts } from '../steps/access/credentials.ts'
+import { keepMetalLb } from '../steps/cluster/metallb.ts'
 import { recoverCheckpoints } from '../steps/hosts/state-folder.ts'
 import { withLabParts } from '../steps/sources/parts.ts'
 import { fillsExportFact } from '../steps/storage/export-move.ts'
@@ -82,6 +84,7 @@ const labFacts = [
   builtNamesFact,
   earlierNamesFact,
   keptTagFact,
+  keepsMetalLbFact,
   mixedBuildsFact,
 ]
 
@@ -128,6 +131,7 @@ export async function runPlaybook(invocation: Invocation, steps: StepsOfRun): Pr
         steps: [
           recoverCheckpoints(mayChange && !options.check),
           keepUserImages({ isUpdate: mode.isUpdate === true }),
+          keepMetalLb(),
           ...withLabParts([...loaded.prelude, ...loaded.steps], mayChange && !options.check),
         ],
         exclusive: mayChange,

@@ -16,7 +16,6 @@ import { resumeForward } from '../daemons/background-forward.ts'
 import type { OwnRoles } from '../inventory/own-roles.ts'
 import { credentials } from '../steps/access/credentials.ts'
 import { updateKubeconfig } from '../steps/access/kubeconfig.ts'
-import { keepAnnouncedAddresses } from '../steps/cluster/announcements.ts'
 import {
   encryptSecrets,
   joinControlPlanes,
@@ -28,6 +27,7 @@ import {
   startExternalEtcd,
 } from '../steps/cluster/control-plane.ts'
 import { checkControlPlane } from '../steps/cluster/control-plane-health.ts'
+import { forgetMetalLb, keepAnnouncedAddresses } from '../steps/cluster/metallb.ts'
 import { repairNetwork } from '../steps/cluster/network-repair.ts'
 import { awaitRequests } from '../steps/cluster/requests.ts'
 import { surveyControlPlane } from '../steps/cluster/survey.ts'
@@ -188,7 +188,10 @@ export function createStages({ job, ownRoles, deployment, mayOverlap }: StageCon
 
     /** Withdraws exports that nothing uses. Under `--watch`, does what an edit must not wait for. */
     cleanUp: () =>
-      select({ lab: [withdrawClaimsExport(), withdrawFormerExports()], watch: [nameBuiltImages(), removeOldBuilds()] }),
+      select({
+        lab: [withdrawClaimsExport(), withdrawFormerExports(), forgetMetalLb()],
+        watch: [nameBuiltImages(), removeOldBuilds()],
+      }),
 
     /** Plays the inventory's other `roles:`. */
     applyOwnRoles: () => (isApp ? [] : ownRoles.plays('Apply your roles', 'after-cluster')),

@@ -28,7 +28,6 @@ import { mountOptionsOf } from '../nfs-client/role.ts'
 import { nfsServer } from '../nfs-server/role.ts'
 import { withSharedClaimsOnNfs } from './old-provisioner.ts'
 import { withoutExposedRoutes } from './old-traefik.ts'
-import { assignOwnPorts, withNodeAddress } from './own-ports.ts'
 
 /** True if there can be nothing to prune, which saves a request for every kind. */
 export const prunedFact = defineFact<boolean>('pruned')
@@ -112,17 +111,14 @@ function readCatalog(
     const system = byName.get(name)?.name
     return { ...readFolder(name, { ...data, image: imagesOf(system).image }), system }
   })
-  const ownPorts = assignOwnPorts(view, systems)
   const systemBundles = systems.flatMap(({ system, use: { manifests = [], documents, namespace, turnedOffBy } }) => {
     const { name, replacements = new Map() }: AppSystem = system
     const { image, replace } = imagesOf(name)
     const bundles = manifests.map(folder =>
       readFolder(folder, { ...data, image }, ownFolder(system, 'manifests', folder)),
     )
-    function address(one: ParsedObject): Document {
-      if (ownPorts.has(one)) return withNodeAddress(one, replacements, view)
-      return replacements.size > 0 ? withAddresses(one, replacements, view.lab) : one
-    }
+    const address = (one: ParsedObject): Document =>
+      replacements.size > 0 ? withAddresses(one, replacements, view.lab) : one
     const addressed = documents && withSharedClaimsOnNfs(withoutExposedRoutes(documents, view), view).map(address)
     if (addressed) bundles.push({ name, documents: addressed, isEmpty: addressed.length === 0 })
     return bundles.map(bundle => ({

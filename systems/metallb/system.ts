@@ -5,14 +5,16 @@ import { addressRange } from '../../engine/state/subnet.ts'
 import { defineSystem } from '../../kube/systems/system.ts'
 import { checks, disruptiveChecks } from './checks.ts'
 import { defaultRangeFor, isAnnounced, withoutAddresses } from './pool.ts'
+import { servesApps } from './presence.ts'
 import { loadBalancersVars as vars } from './vars.ts'
 
 export default defineSystem({
   name: 'load-balancers',
   summary: 'MetalLB: gives Services of type LoadBalancer an address in the network of the nodes.',
   vars,
-  use({ installed, addresses }, { lab, requiredBy }) {
-    if (!installed && requiredBy.length === 0) return undefined
+  use({ installed, addresses }, view) {
+    const { lab } = view
+    if (!installed && view.requiredBy.length === 0 && !servesApps(addresses, view)) return undefined
     if (addresses !== '' && !isRange(addresses)) throw invalidRangeError(addresses)
     const [master = ''] = lab.hostsOf('control-plane')
     function poolFor(address: string): string {
@@ -30,7 +32,7 @@ export default defineSystem({
       data: { addresses: lab.addressOf(master).map(poolFor), isAnnounced: isAnnounced(addresses, lab) },
       credentials: { certificate: [], tokens: ['speakers'] },
       needs: { workers: 1 },
-      // An app that only requires MetalLB still works on EC2, at a node's address.
+      // An app's LoadBalancer still works on EC2, at a node's address.
       ...(installed && {
         unsupportedOn: { ec2: unsupportedOnEc2 },
         disturbs: 'This powers off the worker that announces the load balancer IP, and starts it again.',

@@ -45,7 +45,7 @@ step('each object without its add-on gets the line to add', async () => {
     'PersistentVolumeClaim default/data: volumes: { installed: true }',
     'Ingress default/web: ingress: { installed: true }',
     'HorizontalPodAutoscaler default/web: metrics: { installed: true }',
-    'Service default/web: load-balancers: { installed: true }',
+    'Service default/web: service-lb: { installed: true }',
   ])
 })
 

@@ -31,7 +31,7 @@ test(
     expect.soft(await get(`${node}:${sharedPort}`), "the LoadBalancer's own port").toBe(page)
     const printed = events.flatMap(event => (event.type === 'notice' && event.closing ? event.text : [])).join('\n')
     expect.soft(printed).toContain(`${node}:${sharedPort}`)
-    expect.soft(await lab.kubectl('get daemonsets --all-namespaces')).not.toContain('traefik')
+    expect.soft(await lab.kubectl('get daemonsets --all-namespaces')).not.toMatch(/traefik|speaker/)
 
     const owners = (paths: string) => `stat -c %u ${paths} 2>&1 | xargs`
     const onWorker = owners('/srv/files/written /srv/volumes/default_local_*/written /srv/volumes/*.filled/written')
@@ -51,7 +51,6 @@ test(
     await forward.done
 
     expect.soft(changedIds(await lab.succeed('up')), 'changes of a second up').toEqual([])
-    expect.soft(await lab.verify('load-balancers')).toEqual(['S3-10'])
     expect.soft(await lab.verify('volumes')).toEqual(['S5-05'])
   },
   firstUp,

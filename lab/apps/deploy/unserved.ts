@@ -9,6 +9,7 @@ import { type ClusterReader, listWorkloads } from '../../../kube/api/reader.ts'
 import { findWithheldReason } from '../../../kube/manifest/ingress-access.ts'
 import { ownerLabelOf, ownerOf } from '../../../kube/manifest/ownership.ts'
 import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
+import { findRefusal } from '../../../systems/service-lb/ports.ts'
 import { systems } from '../../inventory/lab-systems.ts'
 
 type Lab = Run['lab']
@@ -16,6 +17,8 @@ type Warning = Problem & { readonly part: string }
 
 interface Verdict {
   readonly unserved: readonly AnyObject[]
+  /** In place of the rule's. */
+  readonly effect?: string
   /** The advice, if installing the add-on would not help. */
   readonly instead?: string | undefined
 }
@@ -104,17 +107,24 @@ const rules: readonly Rule[] = [
   {
     apiVersion: 'v1',
     kind: 'Service',
-    addon: 'load-balancers',
+    addon: 'service-lb',
     effect: 'nothing gives a LoadBalancer its external IP',
     isWaiting: service =>
       is(service, 'spec.type', 'LoadBalancer') && !has(service, 'status.loadBalancer.ingress', 'spec.externalIPs'),
     async judge(waiting, reader, lab) {
-      const controllers = await listControllers(reader, lab, 'load-balancers')
+      const [refusal] = waiting.flatMap(service => findRefusal(service) ?? [])
+      if (refusal)
+        return {
+          unserved: waiting.filter(findRefusal),
+          effect: `it has no external IP, because ${refusal}`,
+          instead: 'Use its NodePort, or give it another port.',
+        }
+      const controllers = await listControllers(reader, lab, 'load-balancers', 'service-lb')
       const maySetIp = (verb: string) =>
         isAnyAllowed(reader, controllers, { verb, resource: 'services', subresource: 'status' })
       return {
         unserved: (await maySetIp('update')) || (await maySetIp('patch')) ? [] : waiting,
-        instead: lab.provider === 'ec2' ? 'Use its NodePort: MetalLB cannot work on EC2.' : undefined,
+        instead: lab.provider === 'ec2' ? 'Use its NodePort, or add it to an app, whose ports are opened.' : undefined,
       }
     },
   },
@@ -123,9 +133,13 @@ const rules: readonly Rule[] = [
 const listNames = async (reader: ClusterReader, kind: KindRef): Promise<readonly string[]> =>
   (await reader.list(kind)).map(({ metadata }) => metadata.name)
 
-/** The user's workloads, and those of one shipped system. Others, such as Helm's, have rights that they do not use. */
-async function listControllers(reader: ClusterReader, lab: Lab, system: string): Promise<readonly AnyObject[]> {
-  const others = systems.filter(({ name }) => name !== system).map(({ name }) => ownerOf(lab.name, name))
+/** The user's workloads, and those of these shipped systems. Others, such as Helm's, have rights that they do not use. */
+async function listControllers(
+  reader: ClusterReader,
+  lab: Lab,
+  ...shipped: readonly string[]
+): Promise<readonly AnyObject[]> {
+  const others = systems.filter(({ name }) => !shipped.includes(name)).map(({ name }) => ownerOf(lab.name, name))
   return (await listWorkloads(reader)).filter(workload => !others.includes(ownerLabelOf(workload) ?? ''))
 }
 
@@ -160,14 +174,14 @@ async function applyRule(
     object => !object.metadata.deletionTimestamp && !findWithheldReason(object) && rule.isWaiting(object),
   )
   if (waiting.length === 0) return []
-  const { unserved, instead } = await rule.judge(waiting, reader, lab)
+  const { unserved, effect = rule.effect, instead } = await rule.judge(waiting, reader, lab)
   const [first, ...more] = unserved
   if (!first) return []
   const part = showRef(refOf(first))
   const install = lab.manualCluster
     ? 'Install an add-on for it: this lab leaves the cluster to you.'
     : `Add \`${rule.addon}: { installed: true }\` under \`vars:\` in ${lab.file}, then: ${commandFor(lab, 'up')}`
-  const message = `${part}${more.length > 0 ? ` (and ${more.length} more)` : ''}: ${rule.effect}`
+  const message = `${part}${more.length > 0 ? ` (and ${more.length} more)` : ''}: ${effect}`
   return [{ part, message, next: instead ?? install, severity: 'warning' }]
 }
 

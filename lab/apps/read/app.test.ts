@@ -226,7 +226,7 @@ describe('platform', () => {
         manifest('HorizontalPodAutoscaler', 'web', {}, 'autoscaling/v2'),
       ].join(''),
     })
-    expect(system.requires).toEqual(['ingress', 'volumes', 'load-balancers', 'metrics'])
+    expect(system.requires).toEqual(['ingress', 'volumes', 'service-lb', 'metrics'])
     expect(notes).toContain('gets the system volumes, for StatefulSet db')
     expect(objects[0]?.spec).toEqual({ ingressClassName: 'nginx' })
     expect(objects[0]?.metadata.annotations).toMatchObject(annotations)

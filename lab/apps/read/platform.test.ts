@@ -7,14 +7,17 @@ import { imageContext } from '../../../kube/images/context.ts'
 import { releasedBuildOf } from '../../../kube/images/released.ts'
 import { softwareFact, softwareOf } from '../../../kube/lab-versions.ts'
 import { findWithheldReason } from '../../../kube/manifest/ingress-access.ts'
+import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { ingress, objectOf, service, textOf, withMetadata } from '../../../kube/manifest/testing/objects.ts'
 import { systemsFact, systemsOf } from '../../../kube/systems/system.ts'
 import { labObjects } from '../../../roles/manifests/role.ts'
 import { type LabFixture, viewOf } from '../../../roles/testing/role-fixture.ts'
 import ingressSystem from '../../../systems/ingress/system.ts'
+import { keepsMetalLbFact } from '../../../systems/metallb/presence.ts'
 import loadBalancers from '../../../systems/metallb/system.ts'
 import policies from '../../../systems/policies/system.ts'
+import serviceLb from '../../../systems/service-lb/system.ts'
 import { writeProject } from '../testing/project.ts'
 import { type App, readApps } from './app.ts'
 
@@ -28,7 +31,7 @@ async function plan(objects: readonly AnyObject[], { entry, facts, others }: Lab
   const [app] = (await readApps({ apps: { shop: { folder: '.', ...entry } }, file, groups: new Map() })) as [App]
   const view = viewOf({
     host: 'cluster',
-    facts: { [systemsFact]: [ingressSystem, loadBalancers, policies, app.system], ...facts },
+    facts: { [systemsFact]: [ingressSystem, loadBalancers, policies, serviceLb, app.system], ...facts },
     others: { manifests: { folders: [] }, ...others },
   })
   const applied = labObjects(view).objects
@@ -141,24 +144,57 @@ describe('a LoadBalancer', () => {
   const balancer = (name: string, port: number, spec = {}) =>
     objectOf('v1', 'Service', name, { spec: { type: 'LoadBalancer', ports: [{ port }], ...spec } })
 
-  test('brings in no ingress controller, which only the inventory puts behind MetalLB', async () => {
-    expect((await plan([balancer('web', 8080)])).systems).toEqual(['load-balancers', 'shop'])
-    const { find } = await plan([balancer('web', 8080)], { others: { 'load-balancers': { installed: true } } })
+  const web = balancer('web', 8080)
+  const ranges = { loadBalancerSourceRanges: ['192.0.2.7/32'] }
+  const hasMetalLb = { facts: { [keepsMetalLbFact]: () => true } }
+  const configOf = ({ find }: Awaited<ReturnType<typeof plan>>) =>
+    JSON.parse(String(fieldAt(find('service-lb-ports', 'service-lb'), ['data', 'config.json'])))
+
+  test('needs neither MetalLB nor an external IP in its spec', async () => {
+    const planned = await plan([web])
+    expect(planned.systems).toEqual(['service-lb', 'shop'])
+    expect(planned.find('web').spec).toEqual(web.spec)
+    expect(configOf(planned)).toMatchObject({ hasMetalLb: false, publicAddress: '10.55.0.11' })
+  })
+
+  test.each<[string, Lab, AnyObject[]]>([
+    ['has it', hasMetalLb, []],
+    ['names its addresses', { others: { 'load-balancers': { addresses: '10.55.0.64/28' } } }, []],
+    ['has a pool for it', {}, [objectOf('metallb.io/v1beta1', 'IPAddressPool', 'own')]],
+  ])('gets MetalLB too, without an ingress controller, in a lab that %s', async (_, lab, objects) => {
+    const planned = await plan([web, ...objects], lab)
+    expect(planned.systems.toSorted()).toEqual(['load-balancers', 'service-lb', 'shop'])
+    expect(configOf(planned)).toMatchObject({ hasMetalLb: true, reserved: { '8080/TCP': 'default/web' } })
+  })
+
+  test('is what a lab keeps MetalLB for, and only the inventory puts the ingress behind that', async () => {
+    expect((await plan([service('web')], hasMetalLb)).systems).toEqual(['shop'])
+    const { find } = await plan([web], { others: { 'load-balancers': { installed: true } } })
     expect(find('ingress', 'ingress').spec).toMatchObject({ type: 'LoadBalancer' })
   })
 
-  test('gets its port as its NodePort, unless another Service has that', async () => {
-    const objects = [balancer('server', 32001), balancer('late', 32002), service('broker', 32002), balancer('web', 80)]
-    const { find } = await plan(objects)
-    expect(['server', 'late', 'web'].map(name => nodePortsOf(find(name)))).toEqual([[32001], [], []])
+  test('gets its port as its NodePort, unless another Service has that or it has source ranges', async () => {
+    const objects = [balancer('server', 32001), balancer('late', 32002), balancer('closed', 32003, ranges), web]
+    const { find } = await plan([...objects, service('broker', 32002)])
+    expect(objects.map(({ metadata }) => nodePortsOf(find(metadata.name)))).toEqual([[32001], [], [], []])
   })
 
-  test("answers on the control plane's address, unless its port is in use there or it has source ranges", async () => {
-    const closed = balancer('closed', 9001, { loadBalancerSourceRanges: ['192.0.2.7/32'] })
-    const local = balancer('local', 9000, { externalTrafficPolicy: 'Local' })
-    const objects = [balancer('web', 8080), balancer('second', 8080), balancer('git', 22), local, closed]
-    const { find } = await plan(objects)
-    const addresses = objects.map(({ metadata }) => stringsAt(find(metadata.name), 'spec.externalIPs'))
-    expect(addresses).toEqual([['10.55.0.11'], [], [], [], []])
+  test('has its ports reserved, unless the node or another Service has one of them', async () => {
+    const planned = await plan([
+      web,
+      balancer('second', 8080),
+      balancer('datagrams', 0, { ports: [{ port: 8080, protocol: 'UDP' }] }),
+      balancer('git', 0, { ports: [{ port: 3000 }, { port: 22 }] }),
+      balancer('late', 32002),
+      service('broker', 32002),
+      balancer('local', 9000, { externalTrafficPolicy: 'Local' }),
+      balancer('closed', 9001, ranges),
+    ])
+    expect(configOf(planned).reserved).toEqual({
+      '8080/TCP': 'default/web',
+      '8080/UDP': 'default/datagrams',
+      '9000/TCP': 'default/local',
+      '9001/TCP': 'default/closed',
+    })
   })
 })

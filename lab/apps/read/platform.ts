@@ -25,6 +25,8 @@ import {
   isSupportedAnnotation,
   listNginxClasses,
 } from '../../../systems/ingress/nginx.ts'
+import { bringsMetalLb } from '../../../systems/metallb/presence.ts'
+import { hasSourceRanges, isLoadBalancer } from '../../../systems/service-lb/ports.ts'
 import type { Findings } from './project.ts'
 import { capacityOf, satisfies } from './storage-kinds.ts'
 
@@ -51,8 +53,7 @@ export function adaptToPlatform(
   findings: Findings,
 ): readonly string[] {
   const needs = new Map<string, AnyObject>()
-  const has = (name: string) => lab.objects.some(({ metadata }) => metadata.name === name)
-  const [hasMetrics, hasMetalLb] = [has('v1beta1.metrics.k8s.io'), has('ipaddresspools.metallb.io')]
+  const hasMetrics = lab.objects.some(({ metadata }) => metadata.name === 'v1beta1.metrics.k8s.io')
   const ingresses = objects.filter(object => object.kind === 'Ingress' && !hasOwnController(object, lab))
   adaptIngresses(ingresses, lab, findings)
   for (const object of objects) {
@@ -61,8 +62,8 @@ export function adaptToPlatform(
     for (const claim of claimsOf(object)) if (adaptClaim(claim, object, lab, findings)) need('volumes')
     if (ingresses.includes(object)) need('ingress')
     if (lab.needsGatewayApi && gatewayKindOf(object)) need('ingress')
-    if (kind === 'Service' && fieldAt(object, ['spec', 'type']) === 'LoadBalancer' && !hasMetalLb)
-      need('load-balancers')
+    if (isLoadBalancer(object)) need('service-lb')
+    if (object.apiVersion.startsWith('metallb.io/') && !bringsMetalLb(lab.objects)) need('load-balancers')
     if (kindOf(object) === 'Service') pinNodePorts(object, lab, findings)
     if (kind === 'HorizontalPodAutoscaler' && !hasMetrics) need('metrics')
     if (kindOf(object) === 'NetworkPolicy') {
@@ -84,6 +85,8 @@ export function adaptToPlatform(
 /** A server that announces a port such as 32001 is looked for at that port of a node, and not at a random one. */
 function pinNodePorts(service: AnyObject, lab: Objects, { notes }: Findings): void {
   if (!/^(NodePort|LoadBalancer)$/.test(stringsAt(service, 'spec.type').join())) return
+  // Everybody gets in at a NodePort.
+  if (hasSourceRanges(service)) return
   const taken = lab.objects.flatMap(nodePortsOf)
   for (const entry of valuesAt(service, 'spec.ports').filter(isMapping)) {
     const { port, nodePort } = entry

@@ -147,7 +147,7 @@ export const apps: Cases = {
     writeFiles(join(cluster.controlPlane.folder, 'cloud'), { 'all.yml': textOf(objects) })
     const changes = await cluster.converge(await labWith(cluster, { folder: './cloud' }))
     const own = changes.findIndex(line => line.endsWith('cloud/all.yml"'))
-    for (const system of ['volumes', 'ingress', 'load-balancers', 'metrics'])
+    for (const system of ['volumes', 'ingress', 'service-lb', 'metrics'])
       assert(
         changes.slice(0, own).some(line => line.startsWith(`manifest-ready ${system}/`)),
         `${system} is ready before the app begins`,

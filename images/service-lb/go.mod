@@ -1,0 +1,3 @@
+module andamio/service-lb
+
+go 1.27.0

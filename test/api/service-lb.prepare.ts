@@ -1,0 +1,3 @@
+import { buildServiceLb } from '../support/manifests/service-lb.ts'
+
+await buildServiceLb()
