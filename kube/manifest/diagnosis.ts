@@ -1,4 +1,4 @@
-/** The pods of a workload, and the warnings about it. Why a pod fails is decided in pod-failures/. */
+/** The pods of a workload, and the warnings about it. Why a pod fails is decided in judge/pod-failures/. */
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { kindOf } from '../api/kinds.ts'
 import type { AnyObject, KubeObject, Pod } from '../api/objects.ts'

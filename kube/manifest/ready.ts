@@ -20,10 +20,10 @@ import {
   readWarnings,
 } from './diagnosis.ts'
 import { readGatewayStatus } from './gateway/status.ts'
-import { describeFailure, findFailure, isFaulty, type PodFailure, rankFailure } from './pod-failures/cause.ts'
-import type { Startup } from './pod-failures/certainty.ts'
-import { findCrash, type Nodes, quoteEvidence, readTime } from './pod-failures/evidence.ts'
-import { findRefusal } from './pod-failures/refusal.ts'
+import { describeFailure, findFailure, isFaulty, type PodFailure, rankFailure } from './judge/pod-failures/cause.ts'
+import type { Startup } from './judge/pod-failures/certainty.ts'
+import { findCrash, type Nodes, quoteEvidence, readTime } from './judge/pod-failures/evidence.ts'
+import { findRefusal } from './judge/pod-failures/refusal.ts'
 import { fieldAt } from './read/parsed.ts'
 import { isObserved, isPausedByHand, type Status, statusOf, waitsOnlyForSchedulableNodes } from './status.ts'
 

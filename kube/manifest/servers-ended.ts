@@ -9,9 +9,9 @@ import { brokerAnnotation, type Calls, findCalls } from './callers.ts'
 import type { Catalog, Declared } from './catalog.ts'
 import { readPods } from './diagnosis.ts'
 import { hasForgottenServers } from './forgotten-servers.ts'
+import { readTime } from './judge/pod-failures/evidence.ts'
 import { findTerminatingClaimLosses, podDataLosses } from './losses.ts'
 import { manifest } from './manifest.ts'
-import { readTime } from './pod-failures/evidence.ts'
 import { fieldAt } from './read/parsed.ts'
 
 const limitSeconds = 300

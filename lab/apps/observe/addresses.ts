@@ -3,7 +3,7 @@ import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { loopback, toUnprivilegedPort } from '../../../engine/play/run/ports.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
-import { readLog } from '../../../kube/manifest/pod-failures/evidence.ts'
+import { readLog } from '../../../kube/manifest/judge/pod-failures/evidence.ts'
 import { endpointsOf } from '../../../kube/manifest/service-ports.ts'
 import { findLocalPort, findWebAccess } from '../../daemons/open-forwards.ts'
 import {

@@ -1,7 +1,7 @@
 /** An app fails if a liveness probe keeps restarting a container, which is ready for most of the time. */
 import type { Event, Pod } from '../../../kube/api/objects.ts'
-import { lastTransitionOf } from '../../../kube/manifest/pod-failures/certainty.ts'
-import { secondsOf, timeOf, warningsOf } from '../../../kube/manifest/pod-failures/evidence.ts'
+import { lastTransitionOf } from '../../../kube/manifest/judge/pod-failures/certainty.ts'
+import { secondsOf, timeOf, warningsOf } from '../../../kube/manifest/judge/pod-failures/evidence.ts'
 import { isServing } from '../../../kube/manifest/service-ports.ts'
 import type { UnlocatedProblem } from './problem.ts'
 

@@ -9,10 +9,10 @@ import { type Pod, refOf, type Service, showRef } from '../../../kube/api/object
 import { podReadiness } from '../../../kube/api/readiness.ts'
 import type { Declared } from '../../../kube/manifest/catalog.ts'
 import { findWithheldReason } from '../../../kube/manifest/ingress-access.ts'
+import { lastTransitionOf, startOf } from '../../../kube/manifest/judge/pod-failures/certainty.ts'
+import { settleSeconds } from '../../../kube/manifest/judge/pod-failures/evidence.ts'
 import { ownerLabel } from '../../../kube/manifest/ownership.ts'
 import { hasOperators } from '../../../kube/manifest/pipeline.ts'
-import { lastTransitionOf, startOf } from '../../../kube/manifest/pod-failures/certainty.ts'
-import { settleSeconds } from '../../../kube/manifest/pod-failures/evidence.ts'
 import { podSpecOf, podTemplatePath, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { podLabelsOf, selects, showSelector } from '../../../kube/manifest/selectors.ts'
 import {

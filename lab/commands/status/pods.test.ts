@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import type { Pod } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
-import { readLog } from '../../../kube/manifest/pod-failures/evidence.ts'
+import { readLog } from '../../../kube/manifest/judge/pod-failures/evidence.ts'
 import { findFailingPods } from './pods.ts'
 
 const ownedBy = (kind: string, name: string) => [{ apiVersion: 'apps/v1', kind, name, controller: true }]

@@ -9,7 +9,7 @@ import { type AnyObject, keyOf, type ObjectRef, type Pod, refOf } from '../../..
 import { Catalog } from '../../../kube/manifest/catalog.ts'
 import { type Desired, readDesired } from '../../../kube/manifest/desired.ts'
 import { withFileNode, withNodeOfNeighbours } from '../../../kube/manifest/file-nodes.ts'
-import { findCause } from '../../../kube/manifest/pod-failures/cause.ts'
+import { findCause } from '../../../kube/manifest/judge/pod-failures/cause.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { podSpecOf } from '../../../kube/manifest/references.ts'
 import { hostnameLabel } from '../../../kube/manifest/selectors.ts'

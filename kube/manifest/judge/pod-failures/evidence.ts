@@ -1,15 +1,15 @@
 /** What the cluster shows of a pod that does not work: its crash, its warnings, and the last words of its container. */
 
 import { stripVTControlCharacters } from 'node:util'
-import type { Problem } from '../../../engine/errors.ts'
-import { clip } from '../../../engine/report/text.ts'
-import type { Reach } from '../../../engine/resource/probe.ts'
-import { sh } from '../../../engine/shell/sh.ts'
-import { type ContainerStatus, conditionOf, type Event, type KubeObject, type Pod } from '../../api/objects.ts'
-import type { ClusterReader } from '../../api/reader.ts'
-import { podState } from '../../api/readiness.ts'
-import { stringsAt } from '../references.ts'
-import { type Listeners, readListeners } from '../service-ports.ts'
+import type { Problem } from '../../../../engine/errors.ts'
+import { clip } from '../../../../engine/report/text.ts'
+import type { Reach } from '../../../../engine/resource/probe.ts'
+import { sh } from '../../../../engine/shell/sh.ts'
+import { type ContainerStatus, conditionOf, type Event, type KubeObject, type Pod } from '../../../api/objects.ts'
+import type { ClusterReader } from '../../../api/reader.ts'
+import { podState } from '../../../api/readiness.ts'
+import { stringsAt } from '../../references.ts'
+import { type Listeners, readListeners } from '../../service-ports.ts'
 
 export type Nodes = Pick<Reach, 'readOn'>
 

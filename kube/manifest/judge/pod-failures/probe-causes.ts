@@ -1,5 +1,5 @@
 /** The causes that keep a container that runs from passing its readiness probe. A slow start looks much the same. */
-import { resolvePort, startInForeground } from '../service-ports.ts'
+import { resolvePort, startInForeground } from '../../service-ports.ts'
 import { type Cause, type Evidence, findFailedProbe } from './evidence.ts'
 
 /** The program may be waiting for another workload. */

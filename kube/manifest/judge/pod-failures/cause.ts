@@ -1,8 +1,8 @@
 /** Why a pod does not work. The causes are in crash-causes.ts, start-causes.ts and probe-causes.ts. */
-import type { Pod } from '../../api/objects.ts'
-import type { ClusterReader } from '../../api/reader.ts'
-import { podState } from '../../api/readiness.ts'
-import { fileNodeOf } from '../file-nodes.ts'
+import type { Pod } from '../../../api/objects.ts'
+import type { ClusterReader } from '../../../api/reader.ts'
+import { podState } from '../../../api/readiness.ts'
+import { fileNodeOf } from '../../file-nodes.ts'
 import { explainCrash } from './crash-causes.ts'
 import { type Cause, creationOf, type Evidence, findCrash, type Nodes, readEvidence } from './evidence.ts'
 import { explainProbe } from './probe-causes.ts'

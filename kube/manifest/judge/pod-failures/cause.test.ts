@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import type { Pod } from '../../api/objects.ts'
-import { at, crashed, podOf, running, warning } from '../testing/pods.ts'
+import type { Pod } from '../../../api/objects.ts'
+import { at, crashed, podOf, running, warning } from '../../testing/pods.ts'
 import { findCause } from './cause.ts'
 import { type Evidence, findCrash, lastWords } from './evidence.ts'
 

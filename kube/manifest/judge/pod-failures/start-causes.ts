@@ -1,8 +1,8 @@
 /** The causes that keep a pod's containers from being started: its image, its node, its volumes, its settings. */
-import { conditionOf } from '../../api/objects.ts'
-import { podReadiness, podState } from '../../api/readiness.ts'
-import { mountAdvice, summarizeMountError } from '../../nodes/mount-failure.ts'
-import { parseQuantity } from '../quantity.ts'
+import { conditionOf } from '../../../api/objects.ts'
+import { podReadiness, podState } from '../../../api/readiness.ts'
+import { mountAdvice, summarizeMountError } from '../../../nodes/mount-failure.ts'
+import { parseQuantity } from '../../quantity.ts'
 import { type Cause, type Evidence, isPullFailure, timeOf } from './evidence.ts'
 import { correctImage, pullErrors, type Row } from './pull-causes.ts'
 

@@ -1,8 +1,8 @@
 /** The causes of a container's crash. To name a new one, add a function to `causes`; the first that answers wins. */
-import type { Problem } from '../../../engine/errors.ts'
-import type { Pod } from '../../api/objects.ts'
-import { formatRestarts, podState } from '../../api/readiness.ts'
-import { parseQuantity } from '../quantity.ts'
+import type { Problem } from '../../../../engine/errors.ts'
+import type { Pod } from '../../../api/objects.ts'
+import { formatRestarts, podState } from '../../../api/readiness.ts'
+import { parseQuantity } from '../../quantity.ts'
 import { type Cause, type Crash, type Evidence, timeOf } from './evidence.ts'
 
 type Container = Pod['spec']['containers'][number]

@@ -1,12 +1,27 @@
 /** When a failure is certain: once nothing that is still starting can cure it. Databases, operators and claims come late. */
-import { type AnyObject, conditionOf, type Job, type Node, type Pod, refOf, type Service } from '../../api/objects.ts'
-import type { ClusterReader } from '../../api/reader.ts'
-import { podState } from '../../api/readiness.ts'
-import { isConditionTaint } from '../../nodes/labels.ts'
-import { stringsAt } from '../references.ts'
-import { isAddressIn, listOwnSettings } from '../service-addresses.ts'
-import { isServing, type Listeners, type ListenersByPod, listensOn, podsOf, readListeners } from '../service-ports.ts'
-import { statusOf } from '../status.ts'
+import {
+  type AnyObject,
+  conditionOf,
+  type Job,
+  type Node,
+  type Pod,
+  refOf,
+  type Service,
+} from '../../../api/objects.ts'
+import type { ClusterReader } from '../../../api/reader.ts'
+import { podState } from '../../../api/readiness.ts'
+import { isConditionTaint } from '../../../nodes/labels.ts'
+import { stringsAt } from '../../references.ts'
+import { isAddressIn, listOwnSettings } from '../../service-addresses.ts'
+import {
+  isServing,
+  type Listeners,
+  type ListenersByPod,
+  listensOn,
+  podsOf,
+  readListeners,
+} from '../../service-ports.ts'
+import { statusOf } from '../../status.ts'
 import { findCause } from './cause.ts'
 import {
   type Cause,

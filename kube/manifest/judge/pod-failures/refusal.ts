@@ -1,9 +1,9 @@
 /** Why the API server refuses to create a workload's pods. */
-import { ApiRefusal } from '../../api/errors.ts'
-import type { AnyObject, Pod } from '../../api/objects.ts'
-import type { ClusterReader } from '../../api/reader.ts'
-import { fieldAt } from '../read/parsed.ts'
-import { podTemplatePath } from '../references.ts'
+import { ApiRefusal } from '../../../api/errors.ts'
+import type { AnyObject, Pod } from '../../../api/objects.ts'
+import type { ClusterReader } from '../../../api/reader.ts'
+import { fieldAt } from '../../read/parsed.ts'
+import { podTemplatePath } from '../../references.ts'
 import type { PodFailure } from './cause.ts'
 
 /** The messages of the built-in admission controllers. A webhook may answer us otherwise than a controller. */
