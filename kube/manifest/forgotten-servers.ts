@@ -1,7 +1,6 @@
 /** Tells from the pods' times whether a broker has restarted since its servers registered with it. */
 import type { ContainerStatus, Pod } from '../api/objects.ts'
-import { startOf } from './judge/pod-failures/certainty.ts'
-import { creationOf, hasEndedWithNode, secondsOf } from './judge/pod-failures/evidence.ts'
+import { creationOf, hasEndedWithNode, secondsOf, startOf } from './judge/pod-failures/evidence.ts'
 import { isServing } from './service-ports.ts'
 
 /** When a whole lab starts, a server may begin this much earlier than its broker, and wait for it. */

@@ -4,17 +4,17 @@
  */
 
 import type { AnyResource } from '../../engine/resource/resource.ts'
-import { gatewayKindOf, isCustom, kindOf } from '../api/kinds.ts'
+import { kindOf } from '../api/kinds.ts'
 import type { ClusterWriter } from '../api/writer.ts'
 import type { Bundle, Catalog, Declared } from './catalog.ts'
 import { objectHealth, unreadableManifest } from './health.ts'
-import { Startup } from './judge/pod-failures/certainty.ts'
+import { Watch } from './judge/cluster.ts'
 import type { PruneOptions } from './leftovers.ts'
 import { type ApplyOptions, manifest } from './manifest.ts'
 import { apiExtensions, orderSteps } from './order.ts'
 import { manifestsPruned, pruneWorkloads } from './prune.ts'
 import { assertNoMistakes } from './read/parsed.ts'
-import { manifestReady } from './ready.ts'
+import { type Clock, manifestReady } from './ready.ts'
 import { rebindVolumes } from './rebind.ts'
 import { withServersEnded } from './servers-ended.ts'
 import { isAwaited } from './status.ts'
@@ -54,25 +54,35 @@ export function manifestResources(
   const included = new Set(catalog.objects.filter(isSelected))
   if (only !== undefined) {
     for (const declared of included) for (const needed of catalog.dependenciesOf(declared)) included.add(needed)
-    for (const policy of listAdmissionPolicies(catalog, only)) included.add(policy)
+    for (const listing of listAppListings(catalog, only)) included.add(listing)
   }
 
   const names = new Set<string>()
   const freeCapacity = async (on: ClusterWriter) => prune && pruneWorkloads(on, catalog, prune)
   const unblock = (on: ClusterWriter) => rebindVolumes(on, catalog)
-  const startup = new Startup({ startSeconds: readySeconds ?? 0, hasOperators: hasOperators(catalog) })
+  const watch = new Watch({ limitSeconds: readySeconds ?? 0, hasChanged: true })
+  // Apps that start together are awaited together: the waits between two applies share one limit.
+  let clock: Clock = {}
   const resources = orderSteps(catalog).flatMap((step): readonly SystemResource[] => {
-    if ('apply' in step)
-      return included.has(step.apply)
-        ? [{ ...resourceOf(step.apply, catalog, applying), batch: step.batch, system: step.apply.bundle.system }]
-        : []
+    if ('apply' in step) {
+      if (!included.has(step.apply)) return []
+      clock = {}
+      return [{ ...resourceOf(step.apply, catalog, applying), batch: step.batch, system: step.apply.bundle.system }]
+    }
     const { name, bundle, objects } = step.wait
     const awaited = objects.filter(declared => isSelected(declared) && isAwaited(declared.object))
     if (awaited.length === 0 || readySeconds === undefined) return []
     // Two systems may have folders of the same name.
     const id = names.has(name) ? `${bundle.system}/${name}` : name
     names.add(id)
-    const waiting = { inventory: catalog.inventory, limitSeconds: readySeconds, startup, freeCapacity, unblock }
+    const waiting = {
+      catalog,
+      limitSeconds: readySeconds,
+      watch,
+      clock: bundle.numbered ? {} : clock,
+      freeCapacity,
+      unblock,
+    }
     const alone = isIndependentApp(bundle, catalog) && failingAlone
     return [{ ...manifestReady(id, awaited, waiting), ...alone, system: bundle.system }]
   })
@@ -80,21 +90,13 @@ export function manifestResources(
   return all.map(resource => ({ ...resource, isBlockedBy: failed => dependsOn(resource, systemOf(failed), catalog) }))
 }
 
-/** The admission policies of the systems that an app requires, which list some of its objects. */
-function listAdmissionPolicies({ bundles, objects }: Catalog, app: string): readonly Declared[] {
+/** The objects of the systems that an app requires which list some of its own: admission policies, and marked ones. */
+function listAppListings({ bundles, objects }: Catalog, app: string): readonly Declared[] {
   const required = bundles.find(({ system }) => system === app)?.requires ?? []
-  return objects.filter(
-    ({ bundle, ref }) =>
-      bundle.numbered && required.includes(bundle.system ?? '') && kindOf(ref).includes('AdmissionPolicy'),
-  )
+  const listsApps = ({ ref, object }: Declared): boolean =>
+    kindOf(ref).includes('AdmissionPolicy') || 'andamio.dev/lists-apps' in (object.metadata.annotations ?? {})
+  return objects.filter(one => one.bundle.numbered && required.includes(one.bundle.system ?? '') && listsApps(one))
 }
-
-/** Whether an app brings an operator, or objects for one. */
-export const hasOperators = ({ objects }: Catalog): boolean =>
-  objects.some(
-    ({ bundle, ref }) =>
-      !bundle.numbered && ((isCustom(ref) && !gatewayKindOf(ref)) || kindOf(ref) === 'CustomResourceDefinition'),
-  )
 
 /** Without the pods of an app that extends the API, other requests fail too. */
 const isIndependentApp = (bundle: Bundle, { objects }: Catalog): boolean =>

@@ -5,25 +5,20 @@ import { cluster } from '../api/cluster.ts'
 import { gatewayKindOf } from '../api/kinds.ts'
 import { type AnyObject, type Node, type Pod, refOf } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
-import { podState } from '../api/readiness.ts'
+import { countReady, podState } from '../api/readiness.ts'
 import type { ClusterWriter, ConditionResult } from '../api/writer.ts'
 import { isSchedulable } from '../nodes/labels.ts'
-import { diagnosePods } from '../nodes/pods-ready.ts'
-import type { Declared } from './catalog.ts'
-import {
-  adviseUndo,
-  blockingEventPattern,
-  isOwnedBy,
-  isReplaceable,
-  readClaimWarnings,
-  readPods,
-  readWarnings,
-} from './diagnosis.ts'
+import type { Catalog, Declared } from './catalog.ts'
+import { blockingEventPattern, isOwnedBy, isReplaceable, readPods } from './diagnosis.ts'
 import { readGatewayStatus } from './gateway/status.ts'
-import { describeFailure, findFailure, isFaulty, type PodFailure, rankFailure } from './judge/pod-failures/cause.ts'
-import type { Startup } from './judge/pod-failures/certainty.ts'
-import { findCrash, type Nodes, quoteEvidence, readTime } from './judge/pod-failures/evidence.ts'
-import { findRefusal } from './judge/pod-failures/refusal.ts'
+import { snapshotCluster, type Watch } from './judge/cluster.ts'
+import { describeFailure, isFaulty } from './judge/pod-failures/cause.ts'
+import { type Nodes, readTime } from './judge/pod-failures/evidence.ts'
+import { type AppProblem, isFailure, showProblem } from './judge/problem.ts'
+import { appOf, narrow, type Snapshot, type Workload } from './judge/snapshot.ts'
+import { isInLongBackOff } from './judge/timing.ts'
+import { judge, mayCause } from './judge/verdict.ts'
+import { hasStandby } from './judge/workload-rules.ts'
 import { fieldAt } from './read/parsed.ts'
 import { isObserved, isPausedByHand, type Status, statusOf, waitsOnlyForSchedulableNodes } from './status.ts'
 
@@ -44,16 +39,25 @@ interface Found {
 function readAll(reader: ClusterReader, objects: readonly Declared[]): Promise<readonly Found[]> {
   const all = objects.map(async (declared): Promise<Found> => {
     const live = await reader.find(declared.ref)
-    return { declared, live, status: live ? await readStatus(reader, live) : { ready: false, why: 'it is missing' } }
+    return {
+      declared,
+      live,
+      status: live ? await readStatus(reader, declared, live) : { ready: false, why: 'it is missing' },
+    }
   })
   return Promise.all(all)
 }
 
 const listNodes = (reader: ClusterReader) => reader.list<Node>({ apiVersion: 'v1', kind: 'Node' })
 
-async function readStatus(reader: ClusterReader, live: AnyObject): Promise<Status> {
+async function readStatus(reader: ClusterReader, declared: Declared, live: AnyObject): Promise<Status> {
   const status = (await readGatewayStatus(reader, live)) ?? statusOf(live)
-  if (status.ready || !waitsOnlyForSchedulableNodes(live) || !isObserved(live)) return status
+  if (status.ready || !isObserved(live)) return status
+  if (!declared.bundle.numbered && countReady(live) > 0) {
+    const [{ current, outdated }, now] = await Promise.all([readPods(reader, live), readTime(reader)])
+    if (hasStandby({ declared, live, pods: current, outdated }, now)) return { ready: true, why: '' }
+  }
+  if (!waitsOnlyForSchedulableNodes(live)) return status
   const count = (...path: readonly string[]): number => Number(fieldAt(live, path) ?? 0)
   const schedulable = (await listNodes(reader)).filter(isSchedulable).length
   return schedulable < count('spec', 'replicas') && count('status', 'availableReplicas') >= schedulable
@@ -61,12 +65,17 @@ async function readStatus(reader: ClusterReader, live: AnyObject): Promise<Statu
     : status
 }
 
+/** When the first of the waits that share a limit has begun, by `performance.now()`. */
+export interface Clock {
+  began?: number
+}
+
 interface WaitOptions {
-  /** For the commands in the advice. */
-  readonly inventory?: string | undefined
+  readonly catalog: Catalog
   readonly limitSeconds: number
+  readonly clock: Clock
   /** Shared by the waits of a run, so that the time of one counts for the next. */
-  readonly startup: Startup
+  readonly watch: Watch
   /** Called once if a pod cannot be scheduled: a workload that is yet to be pruned may be using the capacity. */
   freeCapacity(on: ClusterWriter): Promise<void>
   /** Called while objects stay unready, to remove a cause that waiting would not resolve. */
@@ -103,13 +112,19 @@ export function manifestReady(
       return objects.filter(needsWait).map(({ id }) => ({ attribute: id, before: 'not ready', after: 'ready' }))
     },
     async apply(on) {
+      const { clock, limitSeconds } = wait
+      clock.began ??= performance.now()
+      const left = Math.round(limitSeconds - (performance.now() - clock.began) / 1000)
       const rollout = new Rollout(on, objects, wait)
       await on
-        .until(`${stage} to be ready`, wait.limitSeconds, () => rollout.poll())
+        .until(`${stage} to be ready`, Math.max(left, Math.min(limitSeconds, leastSeconds)), () => rollout.poll())
         .catch((error: unknown) => Promise.reject(rollout.explain(error)))
     },
   }
 }
+
+/** A wait that has no time left still gets this much, to find its cause. */
+const leastSeconds = 10
 
 /** Each object that is examined costs a few requests at each poll. */
 const maxExamined = 12
@@ -126,32 +141,23 @@ const rejectedSeconds = 20
 /** The bundled systems are known to listen, and a small node that starts them has no CPU to spare. */
 const noNodes: Nodes = { readOn: async () => absent }
 
-interface Failing extends PodFailure {
-  readonly declared: Declared
-  readonly live: AnyObject
-}
-
-/** A numbered file may depend on anything outside its stage, and a Job has its own limit of retries. */
-const mayEndWait = ({ declared: { bundle, ref }, evidence, cause }: Failing): boolean =>
-  cause.seconds !== undefined && !(cause.isCurable && (bundle.numbered || (ref.kind === 'Job' && evidence.crash)))
-
-/** Follows the objects of one wait: shows each fault when it appears, and fails when waiting cannot help. */
+/** Follows the objects of one wait: shows what the judge finds, and fails when waiting cannot help. */
 class Rollout {
   readonly #on: ClusterWriter
   readonly #objects: readonly Declared[]
-  /** When each cause was first seen. */
-  readonly #seen = new Map<string, number>()
-  readonly #examineFrom = performance.now() + secondsBeforeExamining * 1000
-  readonly #shown = new Set<string>()
   readonly #wait: WaitOptions
+  readonly #examineFrom = performance.now() + secondsBeforeExamining * 1000
+  /** When each warning was first due. */
+  readonly #seen = new Map<string, number>()
+  readonly #shown = new Set<string>()
   /** Since when a paused Deployment has had no pod that is starting. */
   readonly #stalled = new Map<Declared, number>()
   /** Since when only Gateways and routes have been left, one of them rejected. */
   #rejectedSince: number | undefined
   #hasFreedCapacity = false
-  /** Of the last poll: the first object that was not ready, and the failures, likely causes first. */
+  /** Of the last poll: the first object that was not ready, and the problems that hold up the wait, causes first. */
   #unready: Declared | undefined
-  #failures: readonly Failing[] = []
+  #problems: readonly AppProblem[] = []
 
   constructor(on: ClusterWriter, objects: readonly Declared[], wait: WaitOptions) {
     this.#wait = wait
@@ -160,91 +166,97 @@ class Rollout {
   }
 
   get #lab() {
-    return { asked: { inventory: this.#wait.inventory } }
+    return { asked: { inventory: this.#wait.catalog.inventory } }
   }
 
   /** Adds to an app's timeout where the object is declared, and what is known of its failure. */
   explain(error: unknown): unknown {
-    const [found] = this.#failures
-    const declared = found?.declared ?? this.#unready
+    const [problem] = this.#problems
+    const declared = problem?.declared ?? this.#unready
     if (!(error instanceof AndamioError) || error.failure.code !== 'wait-timeout') return error
     if (!declared || declared.bundle.numbered) return error
-    const known = found && {
-      cause: `${declared.id}: ${describeFailure(found)}`,
-      stderr: quoteEvidence(found.evidence),
-      next: `${found.cause.next} If it only needs more time, run the command again.`,
+    const known = problem && {
+      cause: showProblem(problem),
+      stderr: problem.stderr ?? [],
+      next: addSentence(problem.next, 'If it only needs more time, run the command again.'),
     }
-    return new AndamioError({ ...error.failure, place: declared.place, ...known })
+    const message = error.failure.message.replace(/\d+/, `${this.#wait.limitSeconds}`)
+    return new AndamioError({ ...error.failure, message, place: declared.place, ...known })
   }
 
   async poll(): Promise<ConditionResult> {
     const all = await readAll(this.#on, this.#objects)
     const unready = all.filter(({ status }) => !status.ready)
-    if (unready.length === 0) return this.#checkRecovery(all)
+    const isOfSystem = this.#objects.some(({ bundle }) => bundle.numbered)
+    if (unready.length === 0 && (isOfSystem || this.#problems.length === 0)) return true
     this.#unready = unready[0]?.declared
     this.#checkRejections(unready)
-    const failed = unready.find(({ status }) => status.failed)
-    if (failed?.live) await this.#fail(failed, failed.live)
-    const examined = unready.slice(0, maxExamined)
+    const failed = unready.filter(({ status }) => status.failed)
+    const examined = [...new Set([...failed, ...unready])].slice(0, maxExamined)
     const more = unready.length > examined.length ? [`and ${unready.length - examined.length} more`] : []
-    if (performance.now() < this.#examineFrom)
-      return [...examined.map(({ declared, status }) => `${declared.id}: ${status.why}`), ...more].join(' | ')
+    const describe = ({ declared, status }: Found, details: readonly string[] = []) =>
+      `${declared.id}: ${[status.why, ...details].join('; ')}`
+    if (failed.length === 0 && performance.now() < this.#examineFrom)
+      return [...examined.map(found => describe(found)), ...more].join(' | ')
+
     await this.#wait.unblock?.(this.#on)
-    const now = await readTime(this.#on)
-    const results = await Promise.all(examined.map(object => this.#examine(object, now)))
-    this.#failures = results
-      .flatMap(({ failing }) => failing ?? [])
-      .sort((one, other) => rankFailure(one) - rankFailure(other))
-    await this.#checkFailures(this.#failures)
-    return [...results.map(({ reason }) => reason), ...more].join(' | ')
+    const hosts = isOfSystem ? noNodes : this.#on
+    const found = all.filter(one => one.live && (one.status.ready || examined.includes(one)))
+    const lab = await snapshotCluster(this.#on, hosts, { lab: this.#lab, catalog: this.#wait.catalog }, found)
+    const reasons = examined.map(async one => {
+      const workload = lab.workloads.find(({ declared }) => declared === one.declared)
+      return describe(one, workload ? await this.#attend(workload, one.status, lab.now) : [])
+    })
+    const waiting = [...(await Promise.all(reasons)), ...more]
+    // The ports and the history cost the nodes some work, and only a failure needs them.
+    const snapshot = narrow(lab, appOf(this.#objects[0] as Declared))
+    const isFailing = failed.length > 0 || lab.workloads.some(({ failure }) => failure)
+    this.#problems = []
+    for (const seen of isFailing ? await this.#wait.watch.follow(hosts, [snapshot]) : [])
+      await this.#judge(seen, isOfSystem)
+    if (waiting.length > 0) return waiting.join(' | ')
+    // A container without a readiness probe is ready for a moment between two crashes.
+    const restarted = lab.workloads.find(({ failure }) => failure?.evidence.crash)
+    return !restarted || `${restarted.declared.id}: it has only just restarted`
   }
 
-  /** A container without a readiness probe is ready for a moment between two crashes. */
-  async #checkRecovery(all: readonly Found[]): Promise<ConditionResult> {
-    const crashed = this.#failures.filter(found => found.evidence.crash && found.cause.isCurable && mayEndWait(found))
-    for (const { declared, live } of all) {
-      if (!live || !crashed.some(found => found.declared === declared)) continue
-      const [{ current }, now] = await Promise.all([readPods(this.#on, live), readTime(this.#on)])
-      if (current.some(pod => findCrash(pod, now))) return `${declared.id}: it has only just restarted`
-    }
-    return true
+  /** Does what an object that is not ready needs, and returns why it is not. */
+  async #attend(workload: Workload, status: Status, now: number): Promise<readonly string[]> {
+    const { declared, live, pods, outdated = [], failure, reasons = [] } = workload
+    if (live) await this.#unblockStatefulSet(live, outdated, now)
+    if (live && isPausedByHand(live)) this.#checkPaused(declared, status, pods, now)
+    if (blockingEventPattern.test(reasons.join('; ')))
+      this.#warnOnce(`${declared.id} is blocked`, `${declared.id}: ${[status.why, ...reasons].join('; ')}`)
+    return failure ? [describeFailure(failure)] : reasons
   }
 
-  async #fail({ declared, status }: Found, live: AnyObject): Promise<never> {
-    const found = await findFailure(
-      this.#on,
-      this.#on,
-      (await readPods(this.#on, live)).current,
-      await readTime(this.#on),
+  /** Throws the first final problem of a failing workload, or of what it needs, and shows the others. */
+  async #judge(snapshot: Snapshot, isOfSystem: boolean): Promise<void> {
+    const failing = snapshot.workloads.filter(
+      ({ live, failure }) => live && !isPausedByHand(live) && (failure || statusOf(live).failed),
     )
-    if (!found) throw failure(declared, status.why, await readWarnings(this.#on, live), 'Correct the cause above.')
-    throw failure(declared, `${status.why}; ${describeFailure(found)}`, quoteEvidence(found.evidence), found.cause.next)
-  }
-
-  async #examine({ declared, live, status }: Found, now: number): Promise<{ reason: string; failing?: Failing }> {
-    if (!live) return { reason: `${declared.id}: ${status.why}` }
-    const { current, outdated } = await readPods(this.#on, live)
-    const pods = [...current, ...outdated]
-    await this.#unblockStatefulSet(live, outdated, now)
-    if (isPausedByHand(live)) this.#checkPaused(declared, status, pods, now)
-    const [found, ...details] = await Promise.all([
-      isPausedByHand(live) ? undefined : this.#findFailure(declared, live, current, now),
-      pods.length > 0 ? diagnosePods(this.#on, pods) : readWarnings(this.#on, live),
-      ...current.slice(-1).map(pod => readClaimWarnings(this.#on, pod)),
-    ])
-    const reason = `${declared.id}: ${[status.why, ...details.flat()].join('; ')}`
-    if (!found && blockingEventPattern.test(reason)) this.#warnOnce(`${declared.id} is blocked`, reason)
-    return { reason, ...(found && { failing: { ...found, declared, live } }) }
-  }
-
-  #findFailure(
-    { bundle }: Declared,
-    live: AnyObject,
-    pods: readonly Pod[],
-    now: number,
-  ): Promise<PodFailure | undefined> {
-    if (bundle.numbered) return findFailure(this.#on, noNodes, pods, now)
-    return pods.length > 0 ? findFailure(this.#on, this.#on, pods, now) : findRefusal(this.#on, live)
+    if (failing.some(({ failure }) => failure?.cause.needsCapacity) && !this.#hasFreedCapacity) {
+      this.#hasFreedCapacity = true
+      await this.#wait.freeCapacity(this.#on)
+    }
+    const findOwner = ({ declared }: AppProblem) => failing.find(workload => workload.declared === declared)
+    const findVictim = (problem: AppProblem) =>
+      findOwner(problem) ?? failing.find(workload => !isOfSystem && mayCause(problem, workload, snapshot))
+    this.#problems = judge(snapshot).problems.filter(problem => !problem.isUnknown && findVictim(problem))
+    const final = this.#problems.find(isFailure)
+    const victim = final && findVictim(final)
+    if (final && victim) {
+      const cause = findOwner(final) ? (final.cause ?? '') : showProblem(final)
+      const { stderr = [] } = this.#problems.find(({ declared }) => declared === victim.declared) ?? {}
+      throw failure({ ...victim.declared, place: (final.declared ?? victim.declared).place }, cause, stderr, final.next)
+    }
+    for (const problem of this.#problems) {
+      const { object, cause, stderr = [], next } = problem
+      const workload = findOwner(problem)
+      if (!workload?.failure || !cause || (await this.#replaceBackedOff(workload, snapshot))) continue
+      const text = [`${workload.declared.id}: ${cause}`, ...stderr, next].join('\n')
+      this.#warnOnce(`${object} ${next}`, text, workload.failure.cause.warnAfterSeconds)
+    }
   }
 
   #checkRejections(unready: readonly Found[]): void {
@@ -279,48 +291,18 @@ class Rollout {
     })
   }
 
-  /** Shows each failure, and throws the first that is certain. */
-  async #checkFailures(failures: readonly Failing[]): Promise<void> {
-    if (failures.length === 0) return
-    if (failures.some(({ cause }) => cause.needsCapacity) && !this.#hasFreedCapacity) {
-      this.#hasFreedCapacity = true
-      await this.#wait.freeCapacity(this.#on)
-    }
-    const { startup } = this.#wait
-    const decidable = failures.filter(mayEndWait)
-    if (decidable.length > 0) await startup.look(this.#on, this.#on)
-    const certain = decidable.find(({ evidence, cause }) => startup.isCertain(evidence, cause))
-    if (certain) {
-      const { declared, live, evidence, cause } = certain
-      const undo = adviseUndo(this.#lab, live, evidence.pod)
-      throw failure(declared, describeFailure(certain), quoteEvidence(evidence), cause.next, undo)
-    }
-    const replaced = await this.#replaceBackedOff(decidable)
-    for (const found of failures.filter(each => !replaced.includes(each))) {
-      const { declared, evidence, cause } = found
-      const lines = [`${declared.id}: ${describeFailure(found)}`, ...quoteEvidence(evidence), cause.next]
-      this.#warnOnce(`${declared.id} ${cause.next}`, lines.join('\n'), cause.warnAfterSeconds)
-    }
-  }
-
-  /** A new pod shows at once whether the cause is still there. Returns the failures whose pods it has deleted. */
-  async #replaceBackedOff(failures: readonly Failing[]): Promise<readonly Failing[]> {
-    const replaced: Failing[] = []
-    for (const found of failures) {
-      const { declared, evidence, cause } = found
-      const { pod } = evidence
-      if (declared.bundle.numbered || !this.#wait.startup.isInLongBackOff(evidence, cause)) continue
-      if (!(await isReplaceable(this.#on, pod))) continue
-      await this.#on.delete(refOf(pod), pod.metadata.uid)
-      this.#on.notify('info', `Replaced pod ${pod.metadata.name}, whose next attempt could have been minutes away`)
-      replaced.push(found)
-    }
-    return replaced
+  /** A new pod shows at once whether the cause is still there. Returns whether it has deleted the failing one. */
+  async #replaceBackedOff({ declared, failure }: Workload, snapshot: Snapshot): Promise<boolean> {
+    if (declared.bundle.numbered || failure?.cause.seconds === undefined) return false
+    const { pod } = failure.evidence
+    if (!isInLongBackOff(snapshot, failure) || !(await isReplaceable(this.#on, pod))) return false
+    await this.#on.delete(refOf(pod), pod.metadata.uid)
+    this.#on.notify('info', `Replaced pod ${pod.metadata.name}, whose next attempt could have been minutes away`)
+    return true
   }
 
   #warnOnce(key: string, text: string, afterSeconds = 0): void {
-    const since = this.#seen.get(key) ?? performance.now()
-    this.#seen.set(key, since)
+    const since = this.#seen.getOrInsert(key, performance.now())
     if (this.#shown.has(key) || performance.now() - since < afterSeconds * 1000) return
     this.#shown.add(key)
     this.#on.notify('warning', text, { transient: true })
@@ -339,18 +321,16 @@ class Rollout {
   }
 }
 
-const failure = (
-  { id, place }: Declared,
-  cause: string,
-  evidence: readonly string[],
-  next: string,
-  alternative = '',
-): AndamioError =>
+/** Further lines of an advice are alternatives, and a line that names a command ends with it. */
+const addSentence = (advice: string, sentence: string): string =>
+  /^.*\.$/m.exec(advice)?.index === 0 ? advice.replace(/$/m, ` ${sentence}`) : `${advice}\n${sentence}`
+
+const failure = ({ id, place }: Declared, cause: string, evidence: readonly string[], next: string): AndamioError =>
   new AndamioError({
     code: 'workload-failed',
     message: `${id} cannot become ready`,
     place,
     cause,
     stderr: evidence,
-    next: `${next} Then run the command again.${alternative}`,
+    next: addSentence(next, 'Then run the command again.'),
   })

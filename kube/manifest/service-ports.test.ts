@@ -8,7 +8,8 @@ import { expect, onTestFinished, test } from 'vitest'
 import { needs } from '../../engine/testing/needs.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import type { Pod } from '../api/objects.ts'
-import { describeClosedPort, listenersScript, parseListeners } from './service-ports.ts'
+import { describeClosedPort } from './judge/ports.ts'
+import { listenersScript, parseListeners } from './service-ports.ts'
 
 async function listen(host: string, ipv6Only = false) {
   const seen = { port: 0, connections: 0 }

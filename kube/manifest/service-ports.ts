@@ -2,11 +2,11 @@
 // crash on a connection without data.
 import type { Reach } from '../../engine/resource/probe.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import type { AnyObject, Pod, Service } from '../api/objects.ts'
+import type { Pod, Service } from '../api/objects.ts'
 import { podState } from '../api/readiness.ts'
 import { indexBy } from './catalog.ts'
+import { isMapping } from './read/parsed.ts'
 import { valuesAt } from './references.ts'
-import { selects } from './selectors.ts'
 
 type ContainerPort = { readonly name?: string; readonly containerPort: number }
 export type ServicePort = NonNullable<Service['spec']['ports']>[number]
@@ -14,8 +14,12 @@ export type ServicePort = NonNullable<Service['spec']['ports']>[number]
 export const hasSelector = ({ spec }: Service): boolean =>
   spec.type !== 'ExternalName' && Object.keys(spec.selector ?? {}).length > 0
 
-export const podsOf = (service: Service, pods: readonly Pod[]): readonly Pod[] =>
-  pods.filter(pod => selects(service as unknown as AnyObject, pod as unknown as AnyObject))
+export function podsOf({ metadata: { namespace }, spec }: Service, pods: readonly Pod[]): readonly Pod[] {
+  const wanted = Object.entries(spec.selector ?? {})
+  const isSelected = ({ metadata }: Pod): boolean =>
+    metadata.namespace === namespace && wanted.every(([key, value]) => metadata.labels?.[key] === value)
+  return wanted.length > 0 ? pods.filter(isSelected) : []
+}
 
 export const isServing = (pod: Pod): boolean => pod.status.phase === 'Running' && podState(pod).ready
 
@@ -24,7 +28,9 @@ export const endpointsOf = (service: Service, pods: readonly Pod[]): readonly Po
   hasSelector(service) ? podsOf(service, pods).filter(isServing) : []
 
 export const portsOf = (pod: Pod): readonly ContainerPort[] =>
-  [...valuesAt(pod, 'spec.containers.ports'), ...valuesAt(pod, 'spec.initContainers.ports')] as ContainerPort[]
+  ['containers', 'initContainers']
+    .flatMap(list => valuesAt(pod, `spec.${list}.ports`))
+    .filter(isMapping) as ContainerPort[]
 
 export const tcpPortsOf = ({ spec }: Service): readonly ServicePort[] =>
   (spec.ports ?? []).filter(({ protocol = 'TCP' }) => protocol === 'TCP')
@@ -32,6 +38,9 @@ export const tcpPortsOf = ({ spec }: Service): readonly ServicePort[] =>
 /** The number of a port of a pod; undefined if no port has this name. */
 export const resolvePort = (pod: Pod, port: number | string): number | undefined =>
   typeof port === 'number' ? port : portsOf(pod).find(({ name }) => name === port)?.containerPort
+
+export const targetOf = (pod: Pod, { port, targetPort = port }: ServicePort): number | undefined =>
+  resolvePort(pod, targetPort)
 
 /** The TCP ports on which a pod listens. */
 export interface Listeners {
@@ -157,39 +166,9 @@ export async function readListeners(reach: Pick<Reach, 'readOn'>, pods: readonly
 
 /** Whether other pods reach this one at the target of a port. Undefined if its node has not said. */
 export function listensOn(pod: Pod, port: ServicePort, listeners: ListenersByPod): boolean | undefined {
-  const target = resolvePort(pod, port.targetPort ?? port.port)
+  const target = targetOf(pod, port)
   if (target === undefined) return false
   const found = listeners.get(pod.metadata.uid)
   // SCTP sockets are not read.
   return found && (port.protocol === 'SCTP' || (port.protocol === 'UDP' ? found.udp : found.open)?.includes(target))
-}
-
-/** The endpoints that are known not to listen on the target of a port. */
-export const findClosed = (port: ServicePort, endpoints: readonly Pod[], listeners: ListenersByPod): readonly Pod[] =>
-  endpoints.filter(
-    pod => resolvePort(pod, port.targetPort ?? port.port) !== undefined && listensOn(pod, port, listeners) === false,
-  )
-
-/** Follows the name of the Service. Undefined if each endpoint listens, or may. */
-export function describeClosedPort(
-  port: ServicePort,
-  endpoints: readonly Pod[],
-  listeners: ListenersByPod,
-): string | undefined {
-  const { targetPort = port.port } = port
-  const mapping = `forwards port ${port.port} to targetPort ${targetPort}`
-  if (endpoints.length > 0 && endpoints.every(pod => resolvePort(pod, targetPort) === undefined))
-    return `${mapping}, but no port of its pods has that name`
-  const closed = findClosed(port, endpoints, listeners)
-  const [pod] = closed
-  if (!pod) return undefined
-  const { open = [], local = [], ipv6Only = [], placeholder } = listeners.get(pod.metadata.uid) ?? {}
-  const where = endpoints.length === 1 ? 'its pod' : `${closed.length} of its ${endpoints.length} pods`
-  if (port.protocol === 'UDP') return `${mapping}, on which nothing receives UDP in ${where}`
-  const target = resolvePort(pod, targetPort) ?? 0
-  const address = ipv6Only.includes(target) ? 'IPv6 alone' : local.includes(target) && 'localhost'
-  if (address) return `${mapping}, which is bound to ${address} in ${where}; it has to be bound to 0.0.0.0`
-  if (placeholder) return `${mapping}, but ${placeholder} is all that runs in ${where}`
-  const instead = open.length > 0 ? `; the program listens on ${open.join(', ')}` : ''
-  return `${mapping}, on which nothing listens in ${where}${instead}`
 }

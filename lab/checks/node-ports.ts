@@ -4,7 +4,8 @@ import { expect } from '../../engine/play/steps/checks.ts'
 import { counted } from '../../engine/report/text.ts'
 import { type Pod, refOf, type Service, showRef } from '../../kube/api/objects.ts'
 import type { ClusterReader } from '../../kube/api/reader.ts'
-import { describeClosedPort, endpointsOf, readListeners, tcpPortsOf } from '../../kube/manifest/service-ports.ts'
+import { describeClosedPort } from '../../kube/manifest/judge/ports.ts'
+import { endpointsOf, readListeners, tcpPortsOf } from '../../kube/manifest/service-ports.ts'
 import { NotGraded } from './forms.ts'
 
 export async function checkNodePorts(

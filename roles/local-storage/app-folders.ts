@@ -30,7 +30,8 @@ export function appFoldersOnNode(view: RoleView, only?: string): readonly AnyRes
 /** Docker Desktop and minikube share these folders of a laptop with their node, so an empty one cannot be meant. */
 const laptopFolder = /^\/(Users|hosthome|host_mnt|mnt\/[c-e])\//
 
-function listWrittenFolders(object: AnyObject): readonly string[] {
+/** The folders that `up` creates on the nodes for an object. */
+export function listWrittenFolders(object: AnyObject): readonly string[] {
   const isWritten = (volume: unknown): boolean =>
     fieldsAt(containerFields(object), 'volumeMounts').some(
       ({ value }) => fieldAt(value, ['name']) === fieldAt(volume, ['name']) && !fieldAt(value, ['readOnly']),

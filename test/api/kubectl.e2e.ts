@@ -308,7 +308,7 @@ describe('up after kubectl', () => {
     const before = await pods(web)
     async function step(run: Run): Promise<void> {
       const [shop] = await readVerdicts(run)
-      expect(shop?.observation.workloads.map(({ pods }) => pods.length)).toEqual([1, 0])
+      expect(shop?.snapshot.workloads.map(({ pods }) => pods.length)).toEqual([1, 0])
       expect(shop?.verdict.problems.map(({ object }) => object)).toEqual([`Deployment ${namespace}/absent`])
       const logged = await findPods(api, objectsOf(run, 'shop'))
       expect(logged.filter(({ metadata }) => metadata.name.startsWith('web-'))).toHaveLength(1)

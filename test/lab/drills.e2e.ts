@@ -39,7 +39,7 @@ const expected: Readonly<Record<string, RegExp>> = {
   kubelet: /^kubelet on \S+ is stopped.* systemctl start kubelet$/,
   containerd: /^containerd on \S+ is stopped.* systemctl start containerd$/,
   'service-selector': /^Service \S+ has no endpoints: .*-old matches no pod .* --show-labels$/,
-  'service-port': /^Service \S+ forwards port \d+ to targetPort 8088, which its pods refuse.* edit service /,
+  'service-port': /^Service \S+ forwards port \d+ to targetPort 8088, on which nothing listens.* edit service /,
   forwarding: /^IP forwarding is off .* sysctl /,
   'dns-replicas': /^CoreDNS is scaled to 0 .* scale deployment coredns /,
   'dns-service': /^Service kube-system\/kube-dns has no endpoints/,

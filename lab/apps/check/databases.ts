@@ -1,13 +1,12 @@
-/** Where the common database images keep their data, and whether a workload preserves it. */
+/** Where the common database images keep their data, and whether a workload preserves it. An image's name proves nothing, so all is advice. */
 
-import { errorIf } from '../../../engine/errors.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { normalizeImageName } from '../../../kube/images/dockerfile.ts'
 import type { Catalog, Declared } from '../../../kube/manifest/catalog.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { type Field, fieldsAt, podFields, podSpecOf, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import type { Finding } from './finding.ts'
-import { replicasOf, startsPods } from './scheduling.ts'
+import { replicasOf } from './scheduling.ts'
 import { listVariables } from './services.ts'
 
 const postgresBefore18 = '/var/lib/postgresql/data'
@@ -115,7 +114,7 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
       path,
       message: `${declared.id} runs ${image}, which since version 18 does not start with a volume at ${postgresBefore18}`,
       next: `Pin the version that wrote the data, such as \`image: postgres:17\`, or mount a new volume at ${folder}.`,
-      severity: errorIf(startsPods(object)),
+      severity: 'warning',
     }
   const invalidCredentials = fieldAt(container.value, ['command'])
     ? undefined
@@ -124,7 +123,7 @@ function* checkDatabase(catalog: Catalog, declared: Declared, container: Field):
     yield {
       declared,
       ...invalidCredentials,
-      severity: errorIf(startsPods(object)),
+      severity: 'warning',
       isResolved: async reader => Boolean(fieldAt(await reader.find(declared.ref), ['status', 'readyReplicas'])),
     }
   const mountsOnlySettings = volumes.every(volume => fieldAt(volume, ['configMap']) ?? fieldAt(volume, ['secret']))

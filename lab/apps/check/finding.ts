@@ -22,6 +22,8 @@ export interface Finding extends Problem {
   readonly undeclared?: ObjectRef
   /** For a missing object: keywords that its manifest would contain. */
   readonly missing?: readonly string[]
+  /** The items of an entry's `omit` that leave out the objects at fault, if the app may run without them. */
+  readonly omit?: readonly string[]
   /** The address that the finding is about. */
   readonly address?: string
   /** The image that its registry does not offer. */

@@ -229,8 +229,7 @@ export function findHostClashes(catalog: Catalog, objects: readonly Declared[]):
       path: ['spec'],
       message: `${showRef(declared.ref)} of ${declared.bundle.name} and ${showRef(conflicting.ref)} of ${conflicting.bundle.name} both claim ${url}, and only one gets its requests`,
       next: `Give one of them another host name or path. The other is at ${conflicting.place}.`,
-      // One of two Ingress objects may be a canary, and one app may offer two routes to the same pods.
-      severity: errorIf(hasRoute && declared.bundle !== conflicting.bundle),
+      severity: 'warning',
       ...(hasRoute && { isResolved: hasForeignCrds }),
     })
   }

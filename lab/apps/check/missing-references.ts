@@ -21,19 +21,21 @@ import {
   stringsAt,
   valuesAt,
 } from '../../../kube/manifest/references.ts'
+import { isOptedOut } from '../../../kube/manifest/status.ts'
 import type { BuildOf } from '../read/dockerfile.ts'
 import { type Finding, plural } from './finding.ts'
-import { startsPods } from './scheduling.ts'
+import { mustStart } from './scheduling.ts'
 import { type Address, listHostReferences, mayCreateObjects } from './services.ts'
 
-type Use = Reference & { readonly declared: Declared; readonly address?: Address }
+type Use = Reference & { readonly declared: Declared; readonly address?: Address; readonly isEssential: boolean }
 
-/** One finding for each object that is missing or lacks a key or a port, at its first use. */
+/** One finding for each object that is missing or lacks a key or a port, at its first use. `failing` has the Ingress objects that the judge rejects. */
 export function findUnresolved(
   catalog: Catalog,
   objects: readonly Declared[],
   isApp: (declared: Declared) => boolean,
   buildOf: BuildOf,
+  failing: readonly Declared[] = [],
 ): readonly Finding[] {
   const needsNoPullSecret = (declared: Declared): boolean =>
     podTemplatePath(declared.ref) !== undefined &&
@@ -46,7 +48,13 @@ export function findUnresolved(
       .filter(({ dependence, holder }) => dependence !== 'prefers' && fieldAt(holder.value, ['optional']) !== true)
       .filter(({ path }) => !(path.includes('imagePullSecrets') && needsNoPullSecret(declared)))
       .filter(({ ref }) => !(ref.kind === 'IngressClass' && findWithheldReason(declared.object)))
-      .map((reference): Use => ({ ...reference, declared })),
+      .map(
+        (reference): Use => ({
+          ...reference,
+          declared,
+          isEssential: failing.includes(declared) ? reference.ref.kind === 'Service' : isEssential(reference, declared),
+        }),
+      ),
   )
   const isCreatedLater = predictCreated(catalog)
   const byKind = indexBy(catalog.objects, ({ ref }) => [ref.kind])
@@ -63,7 +71,7 @@ export function findUnresolved(
       path: first.path,
       message: `${nameUsers(group)} to ${named}, which no file declares${describeFallback(first)}`,
       next: adviseOnMissing(first, ofKind, isApp(first.declared)),
-      severity: errorIf(group.some(isEssential)),
+      severity: errorIf(group.some(use => use.isEssential)),
       undeclared: first.ref,
       missing: [first.ref.kind, first.ref.name, ...keys],
       async isResolved(reader) {
@@ -78,14 +86,15 @@ export function findUnresolved(
 const hasDefaultCertificate = (path: Use['path']): boolean => path.includes('tls') && !path.includes('certificateRefs')
 
 /** Whether the object that has this reference cannot work without the referenced object. */
-function isEssential({ declared: { object }, path, address }: Use): boolean {
+function isEssential({ path, address }: Pick<Use, 'path' | 'address'>, { object }: Declared): boolean {
   // A program need not connect to an address in its variables.
   if (address || path.includes('imagePullSecrets') || hasDefaultCertificate(path)) return false
-  if (!podTemplatePath(object)) return !/Binding$|^HorizontalPodAutoscaler$|^ServiceAccount$/.test(object.kind)
+  if (!podTemplatePath(object))
+    return !/Binding$|^HorizontalPodAutoscaler$|^ServiceAccount$|^Ingress$/.test(object.kind) && !isOptedOut(object)
   // The kubelet skips a volume that no container mounts.
   const volume = path.includes('volumes') && fieldAt(object, [...path.slice(0, path.indexOf('volumes') + 2), 'name'])
   const isMounted = fieldsAt(containerFields(object), 'volumeMounts.name').some(({ value }) => value === volume)
-  return startsPods(object) && (!volume || isMounted || path.includes('persistentVolumeClaim'))
+  return mustStart(object) && (!volume || isMounted || path.includes('persistentVolumeClaim'))
 }
 
 const willBePruned = ({ lab }: Catalog, live: AnyObject): boolean => isManagedByLab(lab, live) && !holdsData(live)
@@ -250,7 +259,7 @@ function findMissingParts(
       path: first.path,
       message: `${nameUsers(missing.map(({ use }) => use))} to the ${parts} of ${target.id}, which has ${present.length > 0 ? `only ${present.join(', ')}` : 'none'}`,
       next: `${add} ${them} at ${target.place}${supply ? `, or supply ${them} ${supply}` : '.'}`,
-      severity: errorIf(missing.some(({ use }) => isEssential(use) && (isService || !isCreatedLater(use)))),
+      severity: errorIf(missing.some(({ use }) => use.isEssential && (isService || !isCreatedLater(use)))),
       async isResolved(reader) {
         const live = await reader.find(ref)
         return names.every(name => live && keysIn(live).includes(name) && !appliedKeys(live, 'data').includes(name))

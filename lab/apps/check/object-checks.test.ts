@@ -255,7 +255,7 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
   ['which no file declares Supply it', [readsSecret('ssl-secret'), secret('db-secret', {})], []],
   ['select `{ app: web }`', [web, service('web-svc')], [web, service('web')]],
   [
-    'targets the port http',
+    'targetPort http, but no port of its pods has that name',
     [web, serviceWith({ ports: [{ port: 80, targetPort: 'http' }] })],
     [web, serviceWith({ ports: [{ port: 80, targetPort: 81 }] })],
   ],
@@ -265,7 +265,7 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
     [withContainer(hostPort), service('web')],
   ],
   [
-    'ports 80, 443, which Deployment default/api does not declare For the pods of Deployment default/web, select',
+    'targetPort 80, which its pods do not declare It selects pod api. For the pods of Deployment default/web, select',
     [
       deployment('api', listening(3000)),
       deployment('web', listening(80)),
@@ -274,7 +274,7 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
     [],
   ],
   [
-    'Deployment default/web does not declare Write `targetPort: 4000`',
+    'which its pods do not declare Write `targetPort: 4000`',
     [
       deployment('api', { labels: { tier: 'a' }, ...listening(3000) }),
       deployment('web', { labels: { tier: 'a' }, ...listening(4000) }),
@@ -430,7 +430,6 @@ const classes: readonly (readonly [string, Objects, Objects])[] = [
   ['a ServiceAccount', [withPod({ serviceAccountName: 'web' })], [withPod({ serviceAccountName: 'web' }, 0)]],
   ['a selector', [web, service('web-svc')], [web, service('web'), service('old')]],
   ['a claim', [withPod({ volumes }), claim('data')], [claim('data')]],
-  ['PostgreSQL', postgres('postgres:18'), postgres('postgres:16', { replicas: 2 })],
 ]
 
 test.each(classes)('the class of a finding about %s', (_, fatal, doubtful) => {
@@ -439,11 +438,12 @@ test.each(classes)('the class of a finding about %s', (_, fatal, doubtful) => {
 })
 
 test.each([
+  ['an empty password', [databaseWith('postgres:9.4', { POSTGRES_PASSWORD: '' })]],
   ['a missing database', [calls('db', 'DB_HOST')]],
   ['a missing port', [calls('http://api:81'), deployment('api'), service('api')]],
   ['an unused cluster IP', [calls('10.98.7.7', 'DB_HOST')]],
   ['a placeholder', [calls('<DB-IP>', 'DB_HOST')]],
-])('%s in a variable is advice, because the program may only print it', (_, objects) => {
+])('%s in a variable is advice, because only the program knows what it does', (_, objects) => {
   expect(lintApp(objects).map(isError)).toEqual([false])
 })
 

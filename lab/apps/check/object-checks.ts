@@ -18,10 +18,11 @@ import { findUnresolved } from './missing-references.ts'
 import { addOldAddresses, findOldAddresses, isInNetworks } from './old-addresses.ts'
 import { findUnschedulable, type PlannedNode } from './scheduling.ts'
 import { convertCrdSchema, type Definitions, loadDefinitions } from './schemas.ts'
-import { findBrokenRewrites, findEarlyHooks, findUnmatchedSelectors } from './services.ts'
+import { findBrokenRewrites, findEarlyHooks, findIdleSelectors } from './services.ts'
 import { findUnknownKinds } from './unknown-kinds.ts'
 import { findProgramProblems } from './unrunnable-programs.ts'
 import { findVariableProblems } from './variables.ts'
+import { judgeFiles } from './verdict-findings.ts'
 import { findVolumeProblems } from './volumes.ts'
 
 interface Lab {
@@ -79,13 +80,20 @@ export function lint(
   const mayBeMutated = ['MutatingWebhookConfiguration', 'MutatingAdmissionPolicy'].some(
     kind => catalog.ofKind(kind).length > 0,
   )
+  // Requests from this machine arrive at the control plane.
+  const judged = judgeFiles(
+    catalog,
+    objects,
+    nodes.find(({ name }) => name === controlPlane),
+  )
   return [
     ...(mayBeMutated
       ? invalid.map(finding => ({ ...finding, isInvalid: false, severity: 'warning' as const }))
       : invalid),
     ...findUnknownKinds(catalog, unknown, isApp, [
-      ...findUnresolved(catalog, objects, isApp, buildOf),
-      ...findUnmatchedSelectors(catalog, objects),
+      ...findUnresolved(catalog, objects, isApp, buildOf, judged.failing),
+      ...judged.findings,
+      ...findIdleSelectors(catalog, objects),
     ]),
     ...findUnschedulable(catalog, objects, nodes),
     ...findVolumeProblems(catalog, objects, nodes, isApp),

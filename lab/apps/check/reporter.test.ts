@@ -147,7 +147,11 @@ describe('the verdict', () => {
         }),
       ]),
     })
-    expect([exit, fatal, advice]).toEqual([64, containing('targets the port http'), containing('Secret default/db')])
+    expect([exit, fatal, advice]).toEqual([
+      64,
+      containing('targetPort http, but no port'),
+      containing('Secret default/db'),
+    ])
     expect(advice).toEqual(containing('This will fail unless the cluster has it already'))
     expect(output).toMatch(/default\/db.*WILL NOT WORK.*FAILED.*shop\.jar/s)
   })

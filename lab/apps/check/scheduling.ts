@@ -75,6 +75,9 @@ export const replicasOf = (workload: AnyObject): number => Number(fieldAt(worklo
 export const startsPods = (object: AnyObject): boolean =>
   podSpecOf(object) !== undefined && replicasOf(object) > 0 && !fieldAt(object, ['spec', 'suspend'])
 
+/** Whether the verdict fails if its pods do not start. It does not wait for a CronJob, or a workload that opts out. */
+export const mustStart = (object: AnyObject): boolean => startsPods(object) && isAwaited(object)
+
 /** Workloads that cannot be scheduled, whatever the size of the nodes. */
 export function findUnschedulable(
   catalog: Catalog,
@@ -100,7 +103,12 @@ function describeNoNode(declared: Declared, nodes: readonly PlannedNode[]): Find
     ...fieldsAt(pod, affinityTerms),
   ]
   const selector = selectors.map(({ value }) => showSelector(value)).join('; ')
-  const labels = Object.entries(mappingAt(pod[0]?.value, 'nodeSelector')).map(([key, value]) => `${key}: "${value}"`)
+  const labels = [
+    ...Object.entries(mappingAt(pod[0]?.value, 'nodeSelector')),
+    ...valuesAt(fieldsAt(pod, affinityTerms)[0]?.value, 'matchExpressions')
+      .filter(requirement => /^(In|Exists)$/.test(stringsAt(requirement, 'operator').join()))
+      .map(requirement => stringsAt(requirement, 'key', 'values')),
+  ].map(([key, value = 'true']) => `${key}: "${value}"`)
   const [tainted] = selectNodes(
     declared.object,
     nodes.map(node => ({ ...node, taints: [], keys: stringsAt(node, 'taints.key') })),
@@ -110,7 +118,7 @@ function describeNoNode(declared: Declared, nodes: readonly PlannedNode[]): Find
     path: (nodeNameField ?? selectors[0])?.path ?? [],
     message: `${declared.id} cannot be scheduled: ${reason}`,
     next,
-    severity: 'error',
+    severity: errorIf(mustStart(declared.object)),
     isResolved: async reader => selectNodes(declared.object, await readNodes(reader)).length > 0,
   })
   if (tainted)
@@ -153,7 +161,7 @@ function findPlacementConflicts(
     if (!holder) continue
     const message = `${declared.id} cannot be scheduled: ${holder.id} already uses host port ${port} on every eligible node`
     const next = 'Choose another port, or use a Service in place of `hostPort`.'
-    return [{ declared, path, message, next, severity: 'error' }]
+    return [{ declared, path, message, next, severity: errorIf(mustStart(object)) }]
   }
   const antiAffinities = fieldsAt(podFields(object), `affinity.podAntiAffinity.${required}`).filter(({ value }) => {
     const selector = fieldAt(value, ['labelSelector'])
@@ -163,7 +171,7 @@ function findPlacementConflicts(
   if (!reason || replicasOf(object) <= nodes.length) return []
   const message = `${declared.id} needs a node for each of its ${replicasOf(object)} pods, and can run on ${nodes.length}`
   const next = `Add workers, or write \`replicas: ${nodes.length}\`.`
-  return [{ declared, path: reason.path, message, next, severity: 'error' }]
+  return [{ declared, path: reason.path, message, next, severity: errorIf(mustStart(object)) }]
 }
 
 const isDevicePlugin = ({ object }: Declared): boolean =>
@@ -179,7 +187,7 @@ const findDeviceRequests = (declared: Declared, daemons: readonly Declared[]): r
         path: [...path, name],
         message: `${declared.id} requests ${name}, which a node offers only with the device and its plugin`,
         next: 'Remove this line, unless a worker has both.',
-        severity: errorIf(!daemons.some(isDevicePlugin)),
+        severity: errorIf(mustStart(declared.object) && !daemons.some(isDevicePlugin)),
         isResolved: async (reader: ClusterReader) =>
           (await listNodes(reader)).some(node => name in mappingAt(node, 'status.allocatable')),
       })),

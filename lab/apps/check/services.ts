@@ -1,27 +1,25 @@
-/** Checks a request's path: from a host name or an Ingress to a Service, then to its pods and their ports. */
+/** The addresses of Services in variables, and advice on selectors and rewrites. The judge decides about Services. */
 
 import { errorIf } from '../../../engine/errors.ts'
 import { kindOf } from '../../../kube/api/kinds.ts'
-import { type AnyObject, groupOf, keyOf, type ObjectRef } from '../../../kube/api/objects.ts'
-import { type Catalog, type Declared, indexBy } from '../../../kube/manifest/catalog.ts'
+import { type AnyObject, groupOf, type ObjectRef } from '../../../kube/api/objects.ts'
+import type { Catalog, Declared } from '../../../kube/manifest/catalog.ts'
 import { findWithheldReason } from '../../../kube/manifest/ingress-access.ts'
-import { ownerLabel } from '../../../kube/manifest/ownership.ts'
-import { fieldAt, type Mapping } from '../../../kube/manifest/read/parsed.ts'
+import { adviseOnSelector } from '../../../kube/manifest/judge/service-rules.ts'
+import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import {
   containerFields,
   type Field,
-  fieldsAt,
-  listReferences,
   podSpecOf,
   podTemplatePath,
   type Reference,
-  rootOf,
   stringsAt,
   valuesAt,
 } from '../../../kube/manifest/references.ts'
-import { mappingAt, matches, podLabelsOf, selects, showSelector } from '../../../kube/manifest/selectors.ts'
+import { mappingAt, matches, podLabelsOf, showSelector } from '../../../kube/manifest/selectors.ts'
+import { isOptedOut } from '../../../kube/manifest/status.ts'
 import { readContainerStart } from '../read/container-start.ts'
-import { type Finding, plural } from './finding.ts'
+import type { Finding } from './finding.ts'
 
 const networkUrl =
   /^(?:jdbc:)?(?:https?|wss?|grpc|tcp|postgres(?:ql)?|mysql|mariadb|mongodb|rediss?|amqps?|nats|mqtt)(?:\+\w+)?:\/\/(?:.*@)?([^/?]+)/
@@ -31,16 +29,12 @@ const serviceHost = /^(?!localhost\b)([a-z][a-z0-9-]*)(?:\.([a-z0-9-]+)\.svc(?:\
 
 /** Frameworks put variables with these prefixes into the code that runs in the browser. */
 export const browserVariable = /^(VITE|REACT_APP|NEXT_PUBLIC|VUE_APP|NUXT_PUBLIC|GATSBY|EXPO_PUBLIC)_/
-/** Matches a database in a variable's name, or as the scheme of its URL. */
-const dataStore = /(^|[_:])(db|database|postgres(ql)?|mysql|mariadb|mongo(db)?|redis)($|[_:+])/i
 
 export interface Address {
   readonly host: string
   readonly port: string | undefined
   /** The Service that a pod finds under this name. */
   readonly service: ObjectRef | undefined
-  /** It is the address of a database, without which few programs run. */
-  readonly isDataStore: boolean
 }
 
 /** The address in a URL, or in a variable such as `DB_HOST`. Credentials are omitted, so findings may quote it. */
@@ -51,12 +45,7 @@ export function readAddress(variable: string, value: unknown, workload: AnyObjec
   if (!host || /^(true|false|yes|no|null|none)$/.test(host)) return undefined
   const [, name, namespace = workload.metadata.namespace ?? 'default'] = serviceHost.exec(host) ?? []
   const service = name ? { apiVersion: 'v1', kind: 'Service', namespace, name } : undefined
-  return {
-    host,
-    port,
-    service,
-    isDataStore: [variable, /^([\w:+]+):\/\//.exec(text)?.[1] ?? ''].some(word => dataStore.test(word)),
-  }
+  return { host, port, service }
 }
 
 type HostReference = Reference & { readonly address: Address }
@@ -102,12 +91,6 @@ export function listVariables(workload: AnyObject, container: Field, catalog: Ca
   return readContainerStart(container, undefined, findData).variables
 }
 
-const selectorFields: Readonly<Record<string, string>> = {
-  Service: 'selector',
-  PodDisruptionBudget: 'selector',
-  NetworkPolicy: 'podSelector',
-}
-
 /** Groups whose objects only configure their controller. */
 const configOnlyGroup = /^((\w+\.)?(istio|traefik)\.io|gateway\.networking\.k8s\.io)$/
 
@@ -118,137 +101,40 @@ export const mayCreateObjects = ({ ref }: Declared): boolean =>
 /** Labels that controllers add to pods. */
 const controllerLabel = /(statefulset|apps|batch)\.kubernetes\.io\/|job-name/
 
-/** Selectors that match no pod, and Services whose target ports their pods do not declare. */
-export function findUnmatchedSelectors(catalog: Catalog, objects: readonly Declared[]): readonly Finding[] {
-  const workloads = catalog.objects.filter(({ ref }) => podTemplatePath(ref))
-  const indexKeys = ({ ref }: Declared, labels: Mapping) => [
-    `${ref.namespace}`,
-    ...Object.entries(labels).map(pair => `${ref.namespace} ${pair}`),
-  ]
-  const index = indexBy(workloads, workload => indexKeys(workload, podLabelsOf(workload.object)))
-  // Operators and kubeadm create pods that no manifest declares.
-  const customResources = catalog.ofKind('custom').filter(each => catalog.crdOf(each.ref) && mayCreateObjects(each))
-  const unmanagedPodNamespaces = new Set(['kube-system', ...customResources.map(({ ref }) => ref.namespace)])
+/** Whether a selector may mean pods or labels that no manifest declares: those of operators, kubeadm and controllers. */
+export const maySelectOthers = ({ ref, object }: Declared, catalog: Catalog): boolean =>
+  ref.namespace === 'kube-system' ||
+  controllerLabel.test(JSON.stringify(object.spec)) ||
+  catalog
+    .ofKind('custom')
+    .some(each => each.ref.namespace === ref.namespace && catalog.crdOf(each.ref) && mayCreateObjects(each))
 
-  return objects.flatMap(declared => {
+/** Budgets and policies that apply to no pod. */
+export const findIdleSelectors = (catalog: Catalog, objects: readonly Declared[]): readonly Finding[] =>
+  objects.flatMap(declared => {
     const { object, ref } = declared
-    const field = selectorFields[kindOf(ref)]
-    if (!field) return []
-    const written = mappingAt(object.spec, field)
-    const selector = ref.kind === 'Service' ? { matchLabels: written } : written
+    const field = { PodDisruptionBudget: 'selector', NetworkPolicy: 'podSelector' }[kindOf(ref)]
+    const selector = field ? mappingAt(object.spec, field) : {}
     const shown = showSelector(selector)
-    if (shown === '') return []
-    const lists = indexKeys(declared, mappingAt(selector, 'matchLabels')).map(key => index.get(key) ?? [])
-    const [candidates = []] = lists.sort((one, other) => one.length - other.length)
-    const selected = candidates.filter(workload => matches(selector, podLabelsOf(workload.object)))
-    if (selected.length > 0) return findUndeclaredPorts(declared, selected, workloads)
-    if (unmanagedPodNamespaces.has(ref.namespace) || controllerLabel.test(shown)) return []
+    if (!field || shown === '' || maySelectOthers(declared, catalog)) return []
+    const workloads = catalog.objects.filter(
+      other => podTemplatePath(other.ref) && other.ref.namespace === ref.namespace,
+    )
+    if (workloads.some(workload => matches(selector, podLabelsOf(workload.object)))) return []
+    const meant = workloads.find(workload => ref.name.startsWith(workload.ref.name))
     return {
       declared,
       path: ['spec', field],
       message: `${declared.id} selects ${shown}, which matches no pod in its namespace`,
-      next: adviseOnSelector(declared, selector, workloads),
-      severity: errorIf(ref.kind === 'Service' && isNeeded(declared, catalog, workloads)),
+      next: adviseOnSelector(declared, selector, catalog, meant),
+      severity: 'warning',
       missing: ['containers', ...(shown.match(/[\w./-]+/g) ?? [])],
       async isResolved(reader) {
         const pods = await reader.list({ apiVersion: 'v1', kind: 'Pod' }, { namespace: ref.namespace })
-        // The pods of a declared workload are about to get its new labels.
-        const isDeclared = (name: string) => workloads.some(workload => `${name}-`.startsWith(`${workload.ref.name}-`))
-        return pods.some(pod => matches(selector, podLabelsOf(pod)) && !isDeclared(pod.metadata.name))
+        return pods.some(pod => matches(selector, podLabelsOf(pod)))
       },
     } satisfies Finding
   })
-}
-
-const stem = (name: string): string => name.replace(/-(service|svc|deployment|deploy)$/, '')
-
-/** A Service is needed if an Ingress or a database address refers to it, or no Service selects its workload. */
-function isNeeded({ ref }: Declared, catalog: Catalog, workloads: readonly Declared[]): boolean {
-  const references = [
-    ...catalog.ofKind('Ingress').flatMap(({ object }) => listReferences(object)),
-    ...workloads
-      .flatMap(({ object }) => listHostReferences(object, catalog))
-      .filter(({ address }) => address.isDataStore),
-  ]
-  const isUnserved = ({ object }: Declared) =>
-    !catalog.ofKind('Service').some(service => selects(service.object, object))
-  return (
-    references.some(reference => keyOf(reference.ref) === keyOf(ref)) ||
-    workloads.some(workload => stem(workload.ref.name) === stem(ref.name) && isUnserved(workload))
-  )
-}
-
-/** Names the workload that a selector without pods seems to mean. */
-function adviseOnSelector({ ref, file, bundle }: Declared, selector: Mapping, workloads: readonly Declared[]): string {
-  const own = workloads.filter(workload => workload.bundle === bundle)
-  const meant =
-    own.find(workload => ref.name.startsWith(workload.ref.name)) ?? own.find(workload => workload.file === file)
-  const elsewhere = own.find(({ object }) => matches(selector, podLabelsOf(object)))
-  if (elsewhere) return `For the pods of ${elsewhere.id}, write \`namespace: ${elsewhere.ref.namespace}\`.`
-  return meant
-    ? adviseToSelect(meant, mappingAt(selector, 'matchLabels'))
-    : 'Select the labels of a pod template, or add the workload.'
-}
-
-const showLabels = (labels: Mapping): string =>
-  `{ ${Object.entries(labels)
-    .map(pair => pair.join(': '))
-    .join(', ')} }`
-
-function adviseToSelect({ id, ref, object }: Declared, selected: Mapping): string {
-  const { [ownerLabel]: _, ...labels } = podLabelsOf(object)
-  if (Object.keys(labels).length > 0) return `For the pods of ${id}, select \`${showLabels(labels)}\`.`
-  const metadata = ref.kind === 'Pod' ? 'its `metadata`' : 'the `metadata` of its pod template'
-  const added = Object.keys(selected).length > 0 ? `\`labels: ${showLabels(selected)}\`` : 'the selected ones'
-  return `${id} has no labels: add ${added} to ${metadata}.`
-}
-
-const portFields = [
-  'ports.containerPort',
-  ...['readiness', 'liveness'].flatMap(probe => [`${probe}Probe.httpGet.port`, `${probe}Probe.tcpSocket.port`]),
-]
-
-const listDeclaredPorts = (workloads: readonly Declared[]): readonly unknown[] =>
-  [...portFields, 'ports.name']
-    .flatMap(at => workloads.flatMap(({ object }) => fieldsAt(containerFields(object), at)))
-    .map(({ value }) => value)
-
-/** A container may listen on undeclared ports, so numeric ports are reported only if no Service port matches. */
-function findUndeclaredPorts(
-  declared: Declared,
-  selected: readonly Declared[],
-  all: readonly Declared[],
-): readonly Finding[] {
-  const { object, ref } = declared
-  const open = listDeclaredPorts(selected)
-  const targets = fieldsAt([rootOf(object)], 'spec.ports').map(({ value, path }) => ({
-    port: fieldAt(value, ['targetPort']) || fieldAt(value, ['port']) || 0,
-    path: [...path, 'targetPort'],
-  }))
-  const closed = targets.filter(({ port }) => !open.includes(port))
-  const declaresPorts = selected
-    .flatMap(workload => containerFields(workload.object))
-    .every(({ value, path }) => path.includes('initContainers') || valuesAt(value, 'ports').length > 0)
-  const areAllClosed = closed.length === targets.length
-  const checksNumericPorts = declaresPorts && areAllClosed && fieldAt(object, ['spec', 'clusterIP']) !== 'None'
-  const wrong = closed.filter(({ port }) => typeof port === 'string' || checksNumericPorts)
-  if (!wrong[0]) return []
-  const sameNamed = all.find(other => other.ref.namespace === ref.namespace && stem(other.ref.name) === stem(ref.name))
-  const workload = selected.find(other => other === sameNamed) ?? (selected[0] as Declared)
-  const selectsWrongWorkload =
-    sameNamed && sameNamed !== workload && listDeclaredPorts([sameNamed]).includes(wrong[0].port)
-  return [
-    {
-      declared,
-      path: wrong[0].path,
-      message: `${declared.id} targets the port${plural(wrong)} ${wrong.map(({ port }) => port).join(', ')}, which ${workload.id} does not declare`,
-      next: selectsWrongWorkload
-        ? adviseToSelect(sameNamed, mappingAt(object, 'spec.selector'))
-        : `Write \`targetPort: ${listDeclaredPorts([workload])[0] ?? 'NUMBER'}\`, or add the port to the container's \`ports\` if it listens there.`,
-      severity: errorIf(areAllClosed && wrong.some(({ port }) => typeof port === 'string')),
-    },
-  ]
-}
 
 const rewriteTarget = 'nginx.ingress.kubernetes.io/rewrite-target'
 
@@ -283,6 +169,6 @@ export const findWithheldIngresses = (objects: readonly Declared[]): readonly Fi
       path: ['metadata', 'annotations'],
       message: `${declared.id} is not served: ${cause}`,
       next: `${fix}.`,
-      severity: 'error',
+      severity: errorIf(!isOptedOut(declared.object)),
     }
   })

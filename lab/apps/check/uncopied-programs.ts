@@ -10,7 +10,7 @@ import { containerFields } from '../../../kube/manifest/references.ts'
 import { readContainerStart } from '../read/container-start.ts'
 import { type BuildOf, type Dockerfile, imageOf, readDockerfileOf } from '../read/dockerfile.ts'
 import type { Finding } from './finding.ts'
-import { startsPods } from './scheduling.ts'
+import { mustStart } from './scheduling.ts'
 
 /** Official images with an operating system or a language, but no application. */
 const bareImage =
@@ -51,7 +51,7 @@ export const findMissingPrograms = (objects: readonly Declared[], buildOf: Build
           ...at,
           message: `${start}, but its Dockerfile adds no file`,
           next: `Copy the program into it, above this line: \`COPY FILE ${program}\``,
-          severity: errorIf(startsPods(declared.object)),
+          severity: errorIf(mustStart(declared.object)),
         }
       })
     }),

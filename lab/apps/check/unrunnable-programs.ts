@@ -12,7 +12,7 @@ import { containerFields, type Field, stringsAt } from '../../../kube/manifest/r
 import { parseExecForm, readContainerStart, type StartCommand } from '../read/container-start.ts'
 import { type BuildOf, type Dockerfile, imageOf, readDockerfileOf } from '../read/dockerfile.ts'
 import type { Finding } from './finding.ts'
-import { startsPods } from './scheduling.ts'
+import { mustStart } from './scheduling.ts'
 import { findMissingPrograms } from './uncopied-programs.ts'
 
 export function findProgramProblems(objects: readonly Declared[], buildOf: BuildOf): readonly Finding[] {
@@ -292,7 +292,7 @@ function checkContainer(declared: Declared, container: Field, dockerfile: Docker
       declared,
       path: [...container.path, field],
       ...(place && { place }),
-      severity: errorIf(verdict.severity === 'error' && !mayBeInBase && startsPods(declared.object)),
+      severity: errorIf(verdict.severity === 'error' && !mayBeInBase && mustStart(declared.object)),
     },
   ]
 }

@@ -1,9 +1,8 @@
 /**
- * Variables of containers and builds whose values cannot work. Most findings are advice, because a program need not use
+ * Variables of containers and builds whose values cannot work. The findings are advice, because a program need not use
  * its variables. None quotes more of a value than its host.
  */
 
-import type { Problem } from '../../../engine/errors.ts'
 import { normalizeImageName } from '../../../kube/images/dockerfile.ts'
 import { type Catalog, type Declared, indexBy } from '../../../kube/manifest/catalog.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
@@ -35,7 +34,7 @@ interface Scope {
 }
 
 /** Findings with the same `key`, such as a value of a shared ConfigMap, are merged. */
-type VariableFinding = Omit<Finding, 'severity'> & Pick<Problem, 'severity'> & { readonly key: string }
+type VariableFinding = Omit<Finding, 'severity'> & { readonly key: string }
 
 export function findVariableProblems(
   catalog: Catalog,
@@ -130,7 +129,6 @@ function* findServiceLinks({ catalog, declared, container, variables }: Scope): 
     path: [...container.path, 'image'],
     message: `${declared.id} gets ${variable} from ${service.id}, and ${imageOf(container)} exits if that is set`,
     next: "Write `enableServiceLinks: false` in the pod's `spec`.",
-    severity: 'error',
   }
 }
 

@@ -1,5 +1,6 @@
 /** Which volume a claim gets, and whether pods find their data on every node that may run them. */
 
+import { resolve } from 'node:path'
 import { errorIf } from '../../../engine/errors.ts'
 import { type AnyObject, keyOf } from '../../../kube/api/objects.ts'
 import { type Catalog, type Declared, indexBy } from '../../../kube/manifest/catalog.ts'
@@ -16,10 +17,11 @@ import {
   valuesAt,
 } from '../../../kube/manifest/references.ts'
 import { hostnameLabel, matches, showSelector } from '../../../kube/manifest/selectors.ts'
+import { listWrittenFolders } from '../../../roles/local-storage/app-folders.ts'
 import { capacityOf, satisfies } from '../read/storage-kinds.ts'
 import type { Finding } from './finding.ts'
 import { findCreators } from './missing-references.ts'
-import { matchesTerms, type PlannedNode, readNodes, replicasOf, selectNodes, startsPods } from './scheduling.ts'
+import { matchesTerms, mustStart, type PlannedNode, readNodes, replicasOf, selectNodes } from './scheduling.ts'
 
 const claimRef = ({ ref: { namespace = 'default' } }: Declared, name: string) => ({
   apiVersion: 'v1',
@@ -58,7 +60,7 @@ export function findVolumeProblems(
   // An operator may create the class that a claim lacks.
   const blocksPods = (user: Declared | undefined): boolean =>
     user !== undefined &&
-    startsPods(user.object) &&
+    mustStart(user.object) &&
     !['storageclasses', '*'].some(name => findCreators(catalog).has(name))
 
   // `up` keeps the other pods of an app on the node that has their files.
@@ -154,7 +156,7 @@ function findAffinityProblems(
       subject: user,
       message: `${user.id} cannot be scheduled: its ${volume.id} needs a node with ${terms.map(showSelector).join('; ')}`,
       next: `Write \`{ key: ${hostnameLabel}, operator: In, values: [${node.name}] }\`, and create the folder on that host.`,
-      severity: errorIf(startsPods(user.object)),
+      severity: errorIf(mustStart(user.object)),
       isResolved: async reader => isReachable(await readNodes(reader)),
     },
   ]
@@ -185,7 +187,7 @@ function findCloudDisk(catalog: Catalog, declared: Declared, path: FieldPath, us
         declared === user
           ? `Mount ${isOfCloud ? 'a PersistentVolumeClaim in its place' : 'a Secret, ConfigMap or PersistentVolumeClaim in its place, or add the driver as an app'}.`
           : 'Remove this PersistentVolume, and any `volumeName` or empty `storageClassName` of its claim: the lab then provisions a volume.',
-      severity: errorIf(startsPods(user.object) && isMounted),
+      severity: errorIf(mustStart(user.object) && isMounted),
       async isResolved(reader) {
         const list = (kind: string) => reader.list({ apiVersion: 'storage.k8s.io/v1', kind })
         if ((await list('CSIDriver')).some(({ metadata }) => isOfCloud || metadata.name === driver)) return true
@@ -211,13 +213,19 @@ const findHomeFolders = (declared: Declared): readonly Finding[] =>
   fieldsAt(podFields(declared.object), 'volumes.hostPath')
     .filter(({ value }) => homeFolder.test(`${fieldAt(value, ['path'])}`))
     .filter(({ value }) => fieldAt(value, ['type']) !== 'DirectoryOrCreate')
-    .map(({ value, path }) => ({
-      declared,
-      path,
-      message: `${declared.id} mounts ${fieldAt(value, ['path'])} from its node, which does not have the files of your machine`,
-      next: 'Put them into the image or a ConfigMap. If the folder may start empty, write `type: DirectoryOrCreate`.',
-      severity: 'warning',
-    }))
+    .map(({ value, path }) => {
+      const folder = `${fieldAt(value, ['path'])}`
+      const isCreated = listWrittenFolders(declared.object).includes(resolve(folder))
+      return {
+        declared,
+        path,
+        message: `${declared.id} mounts ${folder} from its node, which does not have the files of your machine`,
+        next: isCreated
+          ? '`up` creates it as an empty folder. If the pod needs files, put them into the image or a ConfigMap.'
+          : 'Put them into the image or a ConfigMap. If the folder may start empty, write `type: DirectoryOrCreate`.',
+        severity: 'warning',
+      }
+    })
 
 /** What a pod mounts to inspect or configure its node. */
 const systemFolder = /^\/($|(dev|etc|lib|proc|run|sys|usr|var\/(run|log|lib\/(kubelet|docker|containerd)))(\/|$))/

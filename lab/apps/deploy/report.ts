@@ -7,15 +7,16 @@ import type { Run } from '../../../engine/play/run/run.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import type { Service } from '../../../kube/api/objects.ts'
 import type { Catalog } from '../../../kube/manifest/catalog.ts'
+import { showProblem } from '../../../kube/manifest/judge/problem.ts'
+import { servicesOf } from '../../../kube/manifest/judge/snapshot.ts'
+import { toError, toJson, type Verdict } from '../../../kube/manifest/judge/verdict.ts'
 import { requiresApp } from '../../../kube/manifest/pipeline.ts'
 import { manifests } from '../../../roles/manifests/role.ts'
 import { serviceName } from '../../inventory/client-ports.ts'
 import { ranks, suggestForward } from '../../steps/access/what-now.ts'
+import { type AppPort, listPorts, type Response } from '../observe/addresses.ts'
 import { summarizeTests } from '../observe/app-test/summary.ts'
 import { awaitVerdicts, type Judged } from '../observe/await-verdicts.ts'
-import { type Response, servicesOf } from '../observe/observation.ts'
-import { type AppPort, listPorts } from '../observe/ports.ts'
-import { toError, toJson, type Verdict } from '../observe/verdict.ts'
 
 const title = 'Check the apps'
 
@@ -31,12 +32,13 @@ export const checkApps = ({ isRestore = false } = {}): Step =>
       const scope = isRestore ? 'reads' : 'all'
       const judged = await awaitVerdicts(run, scope, (app, catalog) => findFailedWait(run, app, catalog) !== undefined)
       const unreported: Verdict[] = []
-      for (const { verdict, observation } of judged) {
-        const { app, catalog } = observation
+      for (const each of judged) {
+        const { verdict } = each
+        const { app, catalog } = each.snapshot
         const failed = findFailedWait(run, app, catalog)
         if (failed === undefined) unreported.push(verdict)
         else if (failed !== app) run.ending.warn(`${app} was not deployed, because it requires ${failed}.`)
-        await printAddresses(run, { observation, verdict: failed === app ? { ...verdict, state: 'fails' } : verdict })
+        await printAddresses(run, { ...each, verdict: failed === app ? { ...verdict, state: 'fails' } : verdict })
       }
       summarizeTests(run, unreported)
       await reportVerdicts(run, unreported)
@@ -53,8 +55,8 @@ function findFailedWait({ ending }: Run, app: string, catalog: Catalog): string 
 
 async function reportVerdicts(run: Run, verdicts: readonly Verdict[]): Promise<void> {
   for (const { app, problems } of verdicts)
-    for (const { message, cause, next } of problems.filter(problem => !isError(problem) && !problem.isPending))
-      run.emit({ type: 'notice', level: 'warning', text: `${app}: ${message}${cause ? `: ${cause}` : ''}\n${next}` })
+    for (const warning of problems.filter(problem => !isError(problem) && !problem.isPending))
+      run.emit({ type: 'notice', level: 'warning', text: `${app}: ${showProblem(warning)}\n${warning.next}` })
   const failing = verdicts.filter(({ state }) => state === 'fails')
   if (failing.length > 0)
     return withPlay(run, title, [cluster.name], async () => {
@@ -78,11 +80,11 @@ async function reportVerdicts(run: Run, verdicts: readonly Verdict[]): Promise<v
 }
 
 /** Prints the best address of the app; with `--verbose`, all. */
-async function printAddresses(run: Run, { observation, verdict }: Judged): Promise<void> {
-  const { app } = observation
-  const responses = observation.responses.filter(({ route }) => !route?.isInner)
-  const ports = listPorts(observation)
-  const forwards = servicesOf(observation)
+async function printAddresses(run: Run, { snapshot, verdict, responses: all }: Judged): Promise<void> {
+  const { app } = snapshot
+  const responses = all.filter(({ route }) => !route?.isInner)
+  const ports = listPorts(snapshot)
+  const forwards = servicesOf(snapshot)
     .slice(0, 5)
     .flatMap(({ service }) => describeForward(run, service, ports))
   const lines = [

@@ -4,7 +4,23 @@ import { loopback, toUnprivilegedPort } from '../../../engine/play/run/ports.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { readLog } from '../../../kube/manifest/judge/pod-failures/evidence.ts'
-import { endpointsOf } from '../../../kube/manifest/service-ports.ts'
+import { findScheme, refersTo, type Scheme } from '../../../kube/manifest/judge/ports.ts'
+import { isServerError } from '../../../kube/manifest/judge/request-rules.ts'
+import {
+  type Response as Answer,
+  type Backend,
+  declaredBy,
+  type Outcome,
+  type Snapshot,
+  servicesOf,
+} from '../../../kube/manifest/judge/snapshot.ts'
+import {
+  endpointsOf,
+  hasSelector,
+  listensOn,
+  type ServicePort,
+  tcpPortsOf,
+} from '../../../kube/manifest/service-ports.ts'
 import { findLocalPort, findWebAccess } from '../../daemons/open-forwards.ts'
 import {
   type ClientPort,
@@ -15,12 +31,64 @@ import {
   serviceName,
 } from '../../inventory/client-ports.ts'
 import { toBrowserUrl, type WebAccess } from '../../inventory/web-names.ts'
-import { type Address, declaredBy, type Observation, type Response } from './observation.ts'
-import { findBackend, listPorts } from './ports.ts'
-import { listRoutes, type Outcome, type Route, tryRoute } from './routes.ts'
+import { listRoutes, type Route, tryRoute } from './routes.ts'
 
-/** 501 and 505 only refuse this kind of request. */
-export const isServerError = ({ status = 0 }: Outcome): boolean => status >= 500 && status !== 501 && status !== 505
+interface Address {
+  readonly url: string
+  /** Printed after the URL: its Service, and any setup that a client needs. */
+  readonly remark: string
+  readonly via: ClientPort
+  /** The request goes from the node of `via` to this address. */
+  readonly clusterIp?: string
+  /** Undefined if it gets no request. */
+  readonly route?: Route
+  /** What is known of it without a request. */
+  readonly outcome?: Outcome
+  /** For a user who may not edit /etc/hosts. */
+  readonly command?: string
+  /** The same page through `forward`, which needs no setup. */
+  readonly browserUrl?: string | undefined
+  readonly isForwarded: boolean
+  readonly needsHostsFile?: boolean
+  /** Undefined if a route leads to no port of a Service. */
+  readonly backend?: Backend | undefined
+}
+
+export type Response = Address & Pick<Answer, 'outcome' | 'log'>
+
+export interface AppPort extends Backend {
+  /** Undefined unless the app says that the port speaks HTTP. */
+  readonly scheme: Scheme | undefined
+  /** What the nodes show of the pods behind it. */
+  readonly outcome: Outcome
+}
+
+/** The TCP ports of the app's Services. */
+export function listPorts(snapshot: Snapshot): readonly AppPort[] {
+  const { catalog, pods, listeners } = snapshot
+  const routes = catalog.objects.map(({ object }) => object)
+  return servicesOf(snapshot).flatMap(({ service }) => {
+    const endpoints = endpointsOf(service, pods)
+    function describe(port: ServicePort): Outcome {
+      if (endpoints.length === 0 && hasSelector(service)) return { text: 'no ready pod', isFailure: true }
+      const answers = endpoints.map(pod => listensOn(pod, port, listeners))
+      if (answers.includes(true)) return { text: 'listening', isFailure: false }
+      return answers.includes(false) ? { text: 'closed', isFailure: true } : { text: 'not tried', isFailure: false }
+    }
+    return tcpPortsOf(service).map(port => ({
+      service,
+      port,
+      scheme: findScheme(service, port, pods, routes),
+      outcome: describe(port),
+    }))
+  })
+}
+
+/** The port to which a request for this route goes. */
+const findBackend = ({ target }: Route, { services }: Snapshot): Backend | undefined =>
+  services
+    .flatMap(service => tcpPortsOf(service).map(port => ({ service, port })))
+    .find(backend => target && refersTo(target.reference, target.object, backend))
 
 /** One server error may be chance. */
 const leastRetrySeconds = 2
@@ -29,7 +97,7 @@ const leastRetrySeconds = 2
 export async function sendRequests(
   run: Run,
   reader: ClusterReader,
-  observation: Observation,
+  snapshot: Snapshot,
   retrySeconds: number,
 ): Promise<readonly Response[]> {
   async function request(address: Address): Promise<Response> {
@@ -41,19 +109,19 @@ export async function sendRequests(
     const patience = route.isInner ? 0 : retrySeconds
     const first = await send(patience)
     const outcome = isServerError(first) && patience === 0 ? await send(leastRetrySeconds) : first
-    const [pod] = backend && isServerError(outcome) ? endpointsOf(backend.service, observation.pods) : []
+    const [pod] = backend && isServerError(outcome) ? endpointsOf(backend.service, snapshot.pods) : []
     const container = pod?.spec.containers[0]
     if (!pod || !container) return { ...address, outcome }
     return { ...address, outcome, log: { container, text: await readLog(reader, pod, container.name) } }
   }
-  const addresses = [...(await listNodePorts(run, observation)), ...(await listIngresses(run, observation))]
-  const responses = await Promise.all([...addresses, ...listClusterIps(run, observation, addresses)].map(request))
+  const addresses = [...(await listNodePorts(run, snapshot)), ...(await listIngresses(run, snapshot))]
+  const responses = await Promise.all([...addresses, ...listClusterIps(run, snapshot, addresses)].map(request))
   return responses.filter(({ route, outcome }) => !route?.isInner || isServerError(outcome))
 }
 
 /** The HTTP ports that none of `others` leads to. Ports for HTTPS are left out: they are mostly those of webhooks. */
-function listClusterIps(run: Run, observation: Observation, others: readonly Address[]): readonly Address[] {
-  return listPorts(observation).flatMap(({ service, port, scheme, outcome }): Address | [] => {
+function listClusterIps(run: Run, snapshot: Snapshot, others: readonly Address[]): readonly Address[] {
+  return listPorts(snapshot).flatMap(({ service, port, scheme, outcome }): Address | [] => {
     const { clusterIP = 'None' } = service.spec
     const hasAddress = others.some(({ backend }) => backend?.service === service && backend.port.port === port.port)
     if (scheme !== 'http' || outcome.isFailure || clusterIP === 'None' || hasAddress) return []
@@ -72,16 +140,16 @@ function listClusterIps(run: Run, observation: Observation, others: readonly Add
 
 const afterForward = (run: Run): string => `, while ${commandFor(run.lab, 'forward')} runs`
 
-async function listNodePorts(run: Run, observation: Observation): Promise<readonly Address[]> {
-  const ports = listPorts(observation)
+async function listNodePorts(run: Run, snapshot: Snapshot): Promise<readonly Address[]> {
+  const ports = listPorts(snapshot)
   if (!ports.some(({ port }) => port.nodePort)) return []
   const target = pickNode(run)
-  const isDirect = await isNodePortDirect(run, target, observation.services)
+  const isDirect = await isNodePortDirect(run, target, snapshot.services)
   const [host, condition] = isDirect ? [run.ports.addressOf(target), ''] : [loopback, afterForward(run)]
   const addresses = ports.map(async ({ service, port, scheme, outcome }) => {
     if (!port.nodePort) return []
     const description = serviceName(service)
-    const usual = clientPortOf(run, observation.services, service, port, isDirect) ?? port.nodePort
+    const usual = clientPortOf(run, snapshot.services, service, port, isDirect) ?? port.nodePort
     const leadsHere = (forward: ClientPort) =>
       forward.port === port.nodePort || (forward.target === service.spec.clusterIP && forward.port === port.port)
     return {
@@ -97,10 +165,10 @@ async function listNodePorts(run: Run, observation: Observation): Promise<readon
   return (await Promise.all(addresses)).flat()
 }
 
-async function listIngresses(run: Run, observation: Observation): Promise<readonly Address[]> {
+async function listIngresses(run: Run, snapshot: Snapshot): Promise<readonly Address[]> {
   const addresses: Address[] = []
-  const objects = declaredBy(observation).map(({ object }) => object)
-  const all = observation.catalog.objects.map(({ object }) => object)
+  const objects = declaredBy(snapshot).map(({ object }) => object)
+  const all = snapshot.catalog.objects.map(({ object }) => object)
   const routes = listRoutes(objects, all)
   const web = routes.length > 0 ? await findWebAccess(run) : undefined
   for (const route of routes) {
@@ -123,7 +191,7 @@ async function listIngresses(run: Run, observation: Observation): Promise<readon
       isForwarded: !isDirect,
       needsHostsFile: host !== undefined,
       ...(host && !isDirect && { command }),
-      backend: findBackend(route, observation.services),
+      backend: findBackend(route, snapshot),
       route: { ...route, host: host ?? address },
     })
   }

@@ -3,17 +3,31 @@ import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { loopback } from '../../../engine/play/run/ports.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
+import type { AppImage } from '../../../kube/images/context.ts'
 import type { Declared } from '../../../kube/manifest/catalog.ts'
 import { hasForgottenServers } from '../../../kube/manifest/forgotten-servers.ts'
+import { type AppProblem, locate } from '../../../kube/manifest/judge/problem.ts'
+import { mustServe } from '../../../kube/manifest/judge/service-rules.ts'
+import { declaredBy, type Snapshot, servicesOf } from '../../../kube/manifest/judge/snapshot.ts'
 import { findKey } from '../../../kube/manifest/replacements.ts'
 import { mappingAt, selects } from '../../../kube/manifest/selectors.ts'
 import { findBrokers } from '../../../kube/manifest/servers-ended.ts'
 import { buildFor } from '../../../kube/systems/images.ts'
 import { buildsOf } from '../../../kube/systems/system.ts'
 import { describeNetwork, formatReplacement, listAddressUses } from '../check/old-addresses.ts'
-import { type Announcing, declaredBy, type Observation, servicesOf } from './observation.ts'
-import { type AppProblem, locate } from './problem.ts'
-import { mustServe } from './service-rules.ts'
+import type { Response } from './addresses.ts'
+
+/** What the inventory and the hosts say of the addresses that an app's servers may announce. */
+export interface Announcing {
+  /** By their names in the manifests. A Dockerfile's `CMD` or `ENV` may hold the address. */
+  readonly builds: Readonly<Record<string, AppImage>>
+  readonly network: ReturnType<typeof describeNetwork>
+  /** Addresses that the inventory replaces or keeps, their replacements, and those of the hosts. */
+  readonly knownTexts: readonly string[]
+  /** A key of `replace` whose value is `public`. */
+  readonly publicKey: string | undefined
+  readonly hostsWithAddress: readonly string[]
+}
 
 export function readAnnouncing(run: Run, name: string): Announcing {
   const replace = Object.entries(mappingAt(run.lab.apps?.[name], 'replace'))
@@ -30,20 +44,20 @@ export function readAnnouncing(run: Run, name: string): Announcing {
   }
 }
 
-export function findAnnouncementProblems(observation: Observation): readonly AppProblem[] {
-  const { announcing } = observation
-  if (!announcing) return []
-  return [
-    ...findOldAddresses(observation, announcing),
-    ...findFirewall(observation, announcing),
-    ...findForgetfulBroker(observation),
-  ]
-}
+export const findAnnouncementProblems = (
+  snapshot: Snapshot,
+  responses: readonly Response[],
+  announcing: Announcing,
+): readonly AppProblem[] => [
+  ...findOldAddresses(snapshot, responses, announcing),
+  ...findFirewall(snapshot, responses, announcing),
+  ...findForgetfulBroker(snapshot),
+]
 
 export const restartedBroker = 'has restarted since its servers registered, so it may know none of them'
 
 /** No client may be sent to find out, and some servers do register again. */
-function findForgetfulBroker({ app, lab, catalog, workloads, now }: Observation): readonly AppProblem[] {
+function findForgetfulBroker({ app, lab, catalog, workloads, now }: Snapshot): readonly AppProblem[] {
   const { called, callers } = findBrokers(catalog, app)
   const podsOf = (some: readonly Declared[]) =>
     workloads.flatMap(({ declared, pods }) => (some.includes(declared) ? pods : []))
@@ -58,22 +72,23 @@ function findForgetfulBroker({ app, lab, catalog, workloads, now }: Observation)
 
 /** Only an address that is followed by a NodePort of its own workload counts as announced. */
 function findOldAddresses(
-  observation: Observation,
+  snapshot: Snapshot,
+  responses: readonly Response[],
   { builds, network, knownTexts }: Announcing,
 ): readonly AppProblem[] {
   const buildOf = (_: unknown, image: string) => buildFor(image, builds)
-  const { app, responses } = observation
+  const { app } = snapshot
   const isForwarded = (workload: Declared): boolean =>
-    servicesOf(observation).some(
+    servicesOf(snapshot).some(
       ({ declared, service }) =>
         selects(declared.object, workload.object) &&
         responses.some(response => response.isForwarded && response.backend?.service === service),
     )
-  return listAddressUses(declaredBy(observation), buildOf, network).flatMap(use => {
+  return listAddressUses(declaredBy(snapshot), buildOf, network).flatMap(use => {
     const { text, port, what, target, isGuess, parsed } = use
     const isKnown = knownTexts.includes(text) || findKey(knownTexts, text, port) !== undefined
     const isDead = what === 'address' || (what === 'node' && isForwarded(parsed))
-    if (target !== 'public' || isGuess || isKnown || !isDead || !mustServe(parsed, observation)) return []
+    if (target !== 'public' || isGuess || isKnown || !isDead || !mustServe(parsed, snapshot)) return []
     const finding = {
       message: 'announces an address that does not lead to it',
       cause:
@@ -87,11 +102,15 @@ function findOldAddresses(
 }
 
 /** `public` is chosen without a connection, so it does not know of a firewall. */
-function findFirewall(observation: Observation, { publicKey, hostsWithAddress }: Announcing): readonly AppProblem[] {
-  const blocked = observation.responses.find(
+function findFirewall(
+  snapshot: Snapshot,
+  responses: readonly Response[],
+  { publicKey, hostsWithAddress }: Announcing,
+): readonly AppProblem[] {
+  const blocked = responses.find(
     ({ via, isForwarded }) => isForwarded && via.port > 443 && hostsWithAddress.includes(via.target),
   )
-  const { declared } = servicesOf(observation).find(({ service }) => service === blocked?.backend?.service) ?? {}
+  const { declared } = servicesOf(snapshot).find(({ service }) => service === blocked?.backend?.service) ?? {}
   if (publicKey === undefined || !declared) return []
   const finding = {
     message: 'is not reached at the address that its servers announce',

@@ -9,6 +9,7 @@ import { notYet, pollUntil } from '../../../engine/process/poll.ts'
 import { kindOf } from '../../../kube/api/kinds.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { listAttachments, listUnconditionalPaths } from '../../../kube/manifest/gateway/routes.ts'
+import type { Outcome } from '../../../kube/manifest/judge/snapshot.ts'
 import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { listNginxClasses } from '../../../systems/ingress/nginx.ts'
 
@@ -95,14 +96,6 @@ function listRules(object: AnyObject, all: readonly AnyObject[]): readonly Rule[
     const paths = stringsAt(rule, 'http.paths.path')
     return { scheme, host: stringsAt(rule, 'host')[0] || '*', paths: paths.length > 0 ? paths : ['/'] }
   })
-}
-
-export interface Outcome {
-  /** Of the HTTP response, if there is one. */
-  readonly status?: number
-  /** `200 OK`, or why there is no response. */
-  readonly text: string
-  readonly isFailure: boolean
 }
 
 const timeoutSeconds = 3

@@ -10,7 +10,7 @@ import { Results } from '../../../engine/play/run/results.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { present, unknown } from '../../../engine/resource/resource.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
-import { deployment, documentsOf, objectOf, service } from '../../../kube/manifest/testing/objects.ts'
+import { deployment, documentsOf, labelledBy, objectOf, service } from '../../../kube/manifest/testing/objects.ts'
 import { crashed } from '../../../kube/manifest/testing/pods.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
 import { selectedAppFact, systemsFact } from '../../../kube/systems/system.ts'
@@ -98,6 +98,15 @@ function crash(lab: FakeLab): void {
   })
 }
 
+/** As of a CronJob, which the verdict does not wait for. */
+function addFailedPod(lab: FakeLab): void {
+  const metadata = { namespace: 'default', name: 'report', ...labelledBy('test.shop') }
+  lab.objects.set(
+    'report',
+    objectOf('v1', 'Pod', 'report', { metadata, spec: { containers: [] }, status: { phase: 'Failed' } }),
+  )
+}
+
 test.each<[string, Trial, number, string, RegExp?]>([
   ['works', {}, 0, 'works'],
   [
@@ -115,6 +124,7 @@ test.each<[string, Trial, number, string, RegExp?]>([
     /Service default\/web .* listens on 3000.*panic: boom/s,
   ],
   ['answers with 500', { answer: 500 }, 70, 'fails', /GET http:\/\/192.0.2.1:30001 failed: 500.*panic: boom/s],
+  ['has a failed pod beside one that serves', { change: addFailedPod }, 0, 'works'],
   ['is on a node that does not answer', { isSilent: true }, 69, 'unknown', /worker1 does not show the ports/],
 ])('an app that %s', async (_, trial, exit, state, cause) => {
   const [ofStatus, ofUp] = await Promise.all([
@@ -133,7 +143,9 @@ test.each<[string, Trial, number, string, RegExp?]>([
     ).toMatch(cause ?? /^$/)
   }
   expect(ofUp.failure).toEqual(ofStatus.failure)
-  expect(ofStatus.text.match(/^(CAUSE|WARN) /gm) ?? [], ofStatus.text).toHaveLength(cause ? 1 : 0)
+  expect(ofStatus.text.match(/^(CAUSE|WARN) /gm) ?? [], ofStatus.text).toEqual(
+    cause ? ['CAUSE '] : trial.change ? ['WARN '] : [],
+  )
 })
 
 test('up prints the numbers under which forward opens two LoadBalancers with the port 80', async () => {

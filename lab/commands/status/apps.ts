@@ -3,9 +3,11 @@ import { AndamioError, isError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { showRef } from '../../../kube/api/objects.ts'
-import { type Judged, readVerdicts } from '../../apps/observe/await-verdicts.ts'
-import { servicesOf } from '../../apps/observe/observation.ts'
-import type { Cause } from './causes.ts'
+import { showProblem } from '../../../kube/manifest/judge/problem.ts'
+import { servicesOf } from '../../../kube/manifest/judge/snapshot.ts'
+import { ownerLabelOf, ownerOf } from '../../../kube/manifest/ownership.ts'
+import { type Judged, listApps, readVerdicts } from '../../apps/observe/await-verdicts.ts'
+import type { Cause, ClusterObjects } from './causes.ts'
 
 export interface Apps {
   readonly judged: readonly Judged[]
@@ -21,6 +23,12 @@ export async function readApps(run: Run): Promise<Apps> {
     const message = `It is unknown whether the apps work: ${error.failure.message}`
     return { judged: [], unknown: { part: 'apps', message, next: error.failure.next ?? commandFor(run.lab, 'status') } }
   }
+}
+
+/** The pods of an app count only through the verdict on it. */
+export function withoutAppPods(run: Run, failing: ClusterObjects['failing']): ClusterObjects['failing'] {
+  const owners: readonly unknown[] = (failing.size > 0 ? listApps(run) : []).map(app => ownerOf(run.lab.name, app))
+  return new Map([...failing].filter(([pod, workload]) => !owners.includes(ownerLabelOf(workload ?? pod))))
 }
 
 const isAboutObject = ({ part }: Cause): boolean => /^[A-Z]\w+ \S+\/\S+$/.test(part)
@@ -40,18 +48,14 @@ export function addAppCauses(
   const ofApps = (isExplained ? [] : judged).flatMap(({ verdict: { app, problems } }) =>
     problems
       .filter(({ object }) => !kept.some(({ part }) => part === object))
-      .map(
-        ({ object, message, cause, stderr = [], ...rest }): Cause => ({
-          ...rest,
-          app,
-          part: object,
-          message: [cause ? `${message}: ${cause}` : message, ...stderr].join('\n'),
-        }),
-      ),
+      .map((problem): Cause => {
+        const { object: part, stderr = [], next, severity = 'error' } = problem
+        return { app, part, message: [showProblem(problem), ...stderr].join('\n'), next, severity }
+      }),
   )
   const replaced = [
     ...ofApps.map(({ part }) => part),
-    ...judged.flatMap(({ observation }) => servicesOf(observation).map(({ declared }) => showRef(declared.ref))),
+    ...judged.flatMap(({ snapshot }) => servicesOf(snapshot).map(({ declared }) => showRef(declared.ref))),
   ]
   const others = causes.filter(
     cause =>

@@ -9,12 +9,12 @@ import { cluster } from '../../../kube/api/cluster.ts'
 import type { Node, Pod, Service } from '../../../kube/api/objects.ts'
 import { nodeReadiness } from '../../../kube/api/readiness.ts'
 import { type AddonName, addons, describeAddonProblem, readAddon } from '../../../kube/kubeadm/addons.ts'
+import type { Verdict } from '../../../kube/manifest/judge/verdict.ts'
 import { findFirewallProblem, firewallScript } from '../../../kube/nodes/firewall.ts'
 import { expectPresent } from '../../../kube/nodes/target.ts'
-import type { Verdict } from '../../apps/observe/verdict.ts'
 import { dnsPart, testAdmissionWebhooks, testNetwork, testSystems } from '../../steps/cluster/requests.ts'
 import { newestBackup } from '../backup/history.ts'
-import { type Apps, addAppCauses, readApps } from './apps.ts'
+import { type Apps, addAppCauses, readApps, withoutAppPods } from './apps.ts'
 import { apiServerCauses, type Cause, type ClusterObjects, hostCauses, objectCauses } from './causes.ts'
 
 import { type ControlPlaneLine, controlPlaneFindings, type Evidence, readEvidence } from './control-plane.ts'
@@ -198,11 +198,13 @@ async function readObjects(run: Run, outages?: Outages['inCluster']): Promise<Ob
     ...(Object.keys(addons) as AddonName[]).map(async name => ({ name, ...(await readAddon(reader, name)) })),
   ])
   const off = [...run.hosts.found].flatMap(([host, { is }]) => (is === 'stopped' || is === 'absent' ? host : []))
+  const failing = await findFailingPods(reader, pods)
   return {
     nodes,
     pods,
     lostNodes: await readLostNodes(reader, { nodes, pods, off }),
-    failing: await findFailingPods(reader, pods),
+    // With `outages`, the apps are judged.
+    failing: outages ? withoutAppPods(run, failing) : failing,
     mountErrors: await findMountErrors(reader, pods),
     services,
     addons: states,

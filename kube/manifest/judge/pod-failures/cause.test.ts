@@ -137,8 +137,8 @@ test.each([
   ['connection refused', { open: [], local: [80] }, /port 80 is bound to localhost/],
   ['connection refused', { open: [3000], local: [] }, /asks port 80, and the program listens on 3000/],
   ['HTTP probe failed with statuscode: 404', { open: [80], local: [] }, /answers 404 for \/health/],
-  ['HTTP probe failed with statuscode: 503', { open: [80], local: [] }, /^$/],
-  ['connection refused', { open: [], local: [] }, /^$/],
+  ['HTTP probe failed with statuscode: 503', { open: [80], local: [] }, /is not ready: .*503/],
+  ['connection refused', { open: [], local: [] }, /is not ready: .*refused/],
   ['connection refused', { open: [], local: [], placeholder: 'tail' }, /it runs only tail/],
 ])('a readiness probe that ends with %s, for %j', (message, listeners, text) => {
   const pod = podOf('web', running(5, false), { readinessProbe: { httpGet: { port: 80, path: '/health' } } })

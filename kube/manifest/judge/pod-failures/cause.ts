@@ -1,8 +1,9 @@
 /** Why a pod does not work. The causes are in crash-causes.ts, start-causes.ts and probe-causes.ts. */
-import type { Pod } from '../../../api/objects.ts'
+import type { Event, Pod } from '../../../api/objects.ts'
 import type { ClusterReader } from '../../../api/reader.ts'
 import { podState } from '../../../api/readiness.ts'
 import { fileNodeOf } from '../../file-nodes.ts'
+import { isServing } from '../../service-ports.ts'
 import { explainCrash } from './crash-causes.ts'
 import { type Cause, creationOf, type Evidence, findCrash, type Nodes, readEvidence } from './evidence.ts'
 import { explainProbe } from './probe-causes.ts'
@@ -14,13 +15,14 @@ export const findCause = (evidence: Evidence): Cause | undefined =>
     ? explainCrash(evidence, evidence.crash)
     : (explainInit(evidence) ?? nameFileNode(evidence.pod, explainStart(evidence)) ?? explainProbe(evidence))
 
-/** It may be a long migration, so the failure never becomes certain. */
+/** It may be a long migration, so the failure never becomes final. */
 function explainInit({ initContainer }: Evidence): Cause | undefined {
   if (!initContainer) return undefined
   return {
     message: `init container ${initContainer} has not finished`,
     next: "If it waits for a server, compare the address in its command with the name and the ports of that server's Service.",
     isCurable: true,
+    isAboutAddress: true,
     warnAfterSeconds: 20,
   }
 }
@@ -50,11 +52,14 @@ export async function findFailure(
   reader: ClusterReader,
   nodes: Nodes,
   pods: readonly Pod[],
+  warnings: readonly Event[],
   now: number,
 ): Promise<PodFailure | undefined> {
   const newestFirst = pods.toSorted((one, other) => creationOf(other) - creationOf(one))
   const pod = newestFirst.find(pod => isFaulty(pod, now)) ?? newestFirst.findLast(isUnready)
-  const evidence = pod && (await readEvidence(reader, nodes, pod, now))
+  const evidence = pod && (await readEvidence(reader, nodes, pod, warnings, now))
+  // A probe that another replica passes is right.
+  if (evidence?.listeners && pods.some(isServing)) return undefined
   const cause = evidence && findCause(evidence)
   return cause && { evidence, cause }
 }
@@ -65,10 +70,12 @@ const isUnready = (pod: Pod): boolean =>
 export const describeFailure = ({ evidence, cause }: PodFailure): string =>
   `pod ${evidence.pod.metadata.name}: ${cause.message}`
 
+/** The pod runs, and shows no fault but that it is not ready yet. */
+export const isOnlyWaiting = ({ seconds, isCurable }: Cause): boolean => seconds === undefined && isCurable === true
+
 /** Lowest first: a failure that nothing can cure may be the cause of the others, and so may one that is no crash. */
 export function rankFailure({ evidence, cause }: PodFailure): number {
   if (!cause.isCurable) return 0
-  // An init container mostly waits for another workload.
-  if (evidence.initContainer) return 3
+  if (isOnlyWaiting(cause)) return 3
   return evidence.crash ? 2 : 1
 }

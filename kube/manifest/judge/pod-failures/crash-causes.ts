@@ -161,6 +161,7 @@ const unknownHost: Explain = ({ log }) =>
     ? {
         message: 'cannot resolve a host name',
         next: 'Use the name of a Service; for one in another namespace, SERVICE.NAMESPACE.',
+        isAboutAddress: true,
         ...repeated,
         seconds: 30,
       }
@@ -189,7 +190,7 @@ const completed: Explain = ({ crash }) =>
   crash.exitCode === 0
     ? {
         message: 'ends with status 0, so Kubernetes keeps restarting it',
-        next: 'Keep the program running in the foreground. If it should run only once, make it a Job.',
+        next: 'Keep the program running in the foreground. If it should run only once, make it a Job. If it is meant to restart, annotate the workload with `andamio.dev/wait: "false"`.',
         ...repeated,
       }
     : undefined

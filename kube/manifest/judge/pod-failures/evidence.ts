@@ -10,6 +10,7 @@ import type { ClusterReader } from '../../../api/reader.ts'
 import { podState } from '../../../api/readiness.ts'
 import { stringsAt } from '../../references.ts'
 import { type Listeners, readListeners } from '../../service-ports.ts'
+import { type Patience, patience } from '../patience.ts'
 
 export type Nodes = Pick<Reach, 'readOn'>
 
@@ -17,6 +18,24 @@ export type Nodes = Pick<Reach, 'readOn'>
 export const secondsOf = (time: string | undefined): number => (Date.parse(time ?? '') || 0) / 1000
 
 export const creationOf = (object: KubeObject): number => secondsOf(stringsAt(object, 'metadata.creationTimestamp')[0])
+
+/** When the pod was created, or a container of it was last started. */
+export function startOf(pod: Pod): number {
+  const lists = ['status.initContainerStatuses', 'status.containerStatuses']
+  return Math.max(
+    creationOf(pod),
+    ...stringsAt(pod, ...lists.map(at => `${at}.state.running.startedAt`)).map(secondsOf),
+  )
+}
+
+/** When the pod last became ready, or stopped being so. */
+export const lastTransitionOf = ({ status }: Pod): number =>
+  secondsOf(conditionOf(status.conditions, 'Ready')?.lastTransitionTime)
+
+/** After a restart of its node, an old pod starts again. */
+export const lastChangeOf = (pod: Pod): number => Math.max(startOf(pod), lastTransitionOf(pod))
+
+export const hasEnded = ({ status }: Pod): boolean => ['Succeeded', 'Failed'].includes(status.phase)
 
 export const readTime = async (reader: ClusterReader): Promise<number> => (await reader.now()).getTime() / 1000
 
@@ -34,9 +53,6 @@ export interface Crash {
   /** The container runs again, but not yet for long enough to have recovered. */
   readonly isRestarted: boolean
 }
-
-/** A container that has run for this long has started. */
-export const settleSeconds = 10
 
 /** A container that ran for longer before it ended is not in a crash loop. */
 const shortRunSeconds = 60
@@ -74,7 +90,7 @@ function crashOf(
   const startedAt = secondsOf(ended?.startedAt) || secondsOf(ended?.finishedAt)
   const lasted = secondsOf(ended?.finishedAt) - startedAt
   const runsFor = now - secondsOf(state.running?.startedAt)
-  if (state.running && (lasted > shortRunSeconds || runsFor >= Math.max(settleSeconds, 2 * lasted))) return undefined
+  if (state.running && (lasted > shortRunSeconds || runsFor >= Math.max(patience.settle, 2 * lasted))) return undefined
   return {
     container: name,
     id: ended?.containerID,
@@ -104,29 +120,21 @@ export interface Evidence {
   readonly program?: { readonly path: string; readonly head: string } | undefined
 }
 
-/** What the evidence means, and from when on that is certain. Its message follows the name of the pod. */
-export interface Cause extends Problem {
-  /** It is certain once it has lasted this long. Without it, waiting may always help. */
-  readonly seconds?: number
-  /** It is certain only once the pod has been idle for this long: a program that is starting is busy. */
-  readonly idleSeconds?: number
-  /** A crash is certain only after this many. */
+/** What the evidence means, and from when on that is final. Its message follows the name of the pod. */
+export interface Cause extends Problem, Patience {
+  /** A crash is final only after this many. */
   readonly crashes?: number
-  /** Another workload may cure it, so its `seconds` count only from when nothing else is starting. */
-  readonly isCurable?: true
-  /** The last attempt that has failed. Undefined if the pod's state shows the cause for as long as it lasts. */
-  readonly attemptedAt?: number
   /** It is normal for a short while, and is shown only after this time. */
   readonly warnAfterSeconds?: number
-  /** Other pods use the capacity that this pod needs. */
-  readonly needsCapacity?: true
+  /** The pod may have a wrong name for a Service. */
+  readonly isAboutAddress?: true
 }
 
 export const timeOf = ({ series, lastTimestamp, eventTime }: Event): number =>
   secondsOf(series?.lastObservedTime ?? lastTimestamp ?? eventTime)
 
-export const listWarnings = (reader: ClusterReader, namespace?: string): Promise<readonly Event[]> =>
-  reader.list<Event>({ apiVersion: 'v1', kind: 'Event' }, { namespace, fieldSelector: 'type=Warning' })
+export const listWarnings = (reader: ClusterReader): Promise<readonly Event[]> =>
+  reader.list<Event>({ apiVersion: 'v1', kind: 'Event' }, { fieldSelector: 'type=Warning' })
 
 export function warningsOf({ metadata, spec }: Pod, all: readonly Event[]): readonly Event[] {
   const claims = spec.nodeName ? [] : (spec.volumes ?? []).map(volume => volume.persistentVolumeClaim?.claimName)
@@ -149,7 +157,7 @@ export async function readLog(reader: ClusterReader, pod: Pod, container: string
 }
 
 /** The node controller changes only the condition Ready. A request for the log of such a pod takes a minute to fail. */
-const isOnLostNode = ({ spec, status: { conditions } }: Pod): boolean =>
+export const isOnLostNode = ({ spec, status: { conditions } }: Pod): boolean =>
   conditionOf(conditions, 'Ready')?.status === 'False' &&
   conditionOf(conditions, 'ContainersReady')?.status === 'True' &&
   !spec.readinessGates?.length
@@ -168,13 +176,19 @@ export function findWaitingInitContainer({ spec, status }: Pod, now: number): st
   const isSidecar = (name: string) => spec.initContainers?.some(each => each.name === name && each.restartPolicy)
   return status.initContainerStatuses?.find(
     ({ name, state }) =>
-      state?.running && !isSidecar(name) && now - secondsOf(state.running.startedAt) >= settleSeconds,
+      state?.running && !isSidecar(name) && now - secondsOf(state.running.startedAt) >= patience.settle,
   )?.name
 }
 
-export async function readEvidence(reader: ClusterReader, nodes: Nodes, pod: Pod, now: number): Promise<Evidence> {
+export async function readEvidence(
+  reader: ClusterReader,
+  nodes: Nodes,
+  pod: Pod,
+  all: readonly Event[],
+  now: number,
+): Promise<Evidence> {
   const crash = findCrash(pod, now)
-  const warnings = warningsOf(pod, await listWarnings(reader, pod.metadata.namespace))
+  const warnings = warningsOf(pod, all)
   if (crash) {
     const log = await readLog(reader, pod, crash.container, crash.isRestarted)
     return { pod, warnings, crash, log, program: await readProgram(nodes, pod, crash, log) }
@@ -185,7 +199,7 @@ export async function readEvidence(reader: ClusterReader, nodes: Nodes, pod: Pod
   if (initContainer) return { pod, warnings, initContainer, log: await readLog(reader, pod, initContainer) }
   const probe = findFailedProbe(pod, warnings)
   // Most programs fail their first probes.
-  if (!probe || now - probe.startedAt < settleSeconds) return { pod, warnings }
+  if (!probe || now - probe.startedAt < patience.settle) return { pod, warnings }
   const [listeners, log] = await Promise.all([readListeners(nodes, [pod]), readLog(reader, pod, probe.container.name)])
   return { pod, warnings, log, listeners: listeners.get(pod.metadata.uid) }
 }

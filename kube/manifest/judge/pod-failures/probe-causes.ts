@@ -1,5 +1,6 @@
 /** The causes that keep a container that runs from passing its readiness probe. A slow start looks much the same. */
 import { resolvePort, startInForeground } from '../../service-ports.ts'
+import { patience } from '../patience.ts'
 import { type Cause, type Evidence, findFailedProbe } from './evidence.ts'
 
 /** The program may be waiting for another workload. */
@@ -7,37 +8,35 @@ const stalled = { seconds: 0, isCurable: true, warnAfterSeconds: 10 } as const
 
 export function explainProbe({ pod, warnings, listeners }: Evidence): Cause | undefined {
   const failed = findFailedProbe(pod, warnings)
-  const probe = failed?.container.readinessProbe
-  const target = probe?.httpGet ?? probe?.tcpSocket
+  if (!failed || !listeners) return undefined
+  const { name, readinessProbe: { httpGet, tcpSocket } = {} } = failed.container
+  const because = (why: string, next: string, idleSeconds: number): Cause => ({
+    message: `container ${name} fails its readiness probe: ${why}`,
+    next,
+    ...stalled,
+    idleSeconds,
+  })
+  const unexplained: Cause = {
+    message: `container ${name} is not ready: ${failed.message.trim()}`,
+    next: "Correct the readiness probe, or fix the cause in the container's log.",
+    isCurable: true,
+    warnAfterSeconds: patience.long,
+  }
+  const target = httpGet ?? tcpSocket
   const port = target && !target.host ? resolvePort(pod, target.port) : undefined
-  if (!failed || !listeners || port === undefined) return undefined
+  if (port === undefined) return unexplained
   const { open, local, ipv6Only = [], placeholder } = listeners
-  const because = (why: string): string => `container ${failed.container.name} fails its readiness probe: ${why}`
-  if (placeholder)
-    return { message: because(`it runs only ${placeholder}`), next: startInForeground, ...stalled, idleSeconds: 5 }
-  if (open.includes(port))
-    return failed.message.includes('statuscode: 404')
-      ? {
-          message: because(`the program answers 404 for ${probe?.httpGet?.path ?? '/'}`),
-          next: "Write a path that the program serves as the probe's `path`.",
-          ...stalled,
-          idleSeconds: 30,
-        }
-      : undefined
+  if (placeholder) return because(`it runs only ${placeholder}`, startInForeground, patience.settle / 2)
+  if (open.includes(port)) {
+    if (!failed.message.includes('statuscode: 404')) return unexplained
+    const next = "Write a path that the program serves as the probe's `path`."
+    return because(`the program answers 404 for ${httpGet?.path ?? '/'}`, next, patience.long / 2)
+  }
   const address = ipv6Only.includes(port) ? 'IPv6 alone' : local.includes(port) && 'localhost'
   if (address)
-    return {
-      message: because(`port ${port} is bound to ${address}`),
-      next: 'Let the program listen on 0.0.0.0.',
-      ...stalled,
-      idleSeconds: 15,
-    }
+    return because(`port ${port} is bound to ${address}`, 'Let the program listen on 0.0.0.0.', patience.brief)
   // The open port may be a sidecar's.
-  if (open.length === 0 || pod.spec.containers.length > 1) return undefined
-  return {
-    message: because(`it asks port ${port}, and the program listens on ${open.join(', ')}`),
-    next: `Write \`port: ${open[0]}\` in the probe, or let the program listen on ${port}.`,
-    ...stalled,
-    idleSeconds: 60,
-  }
+  if (open.length === 0 || pod.spec.containers.length > 1) return unexplained
+  const next = `Write \`port: ${open[0]}\` in the probe, or let the program listen on ${port}.`
+  return because(`it asks port ${port}, and the program listens on ${open.join(', ')}`, next, patience.long)
 }

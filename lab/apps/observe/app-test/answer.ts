@@ -1,11 +1,11 @@
 /** What a check of an app's test gets, and the objects that it goes to. */
 import { duration } from '../../../../engine/report/text.ts'
 import type { AnyObject, Pod, Service } from '../../../../kube/api/objects.ts'
+import { belongsTo, declaredBy, type Snapshot, servicesOf } from '../../../../kube/manifest/judge/snapshot.ts'
 import { stringsAt, valuesAt } from '../../../../kube/manifest/references.ts'
 import { endpointsOf, isServing } from '../../../../kube/manifest/service-ports.ts'
 import { findTargets } from '../../read/test-field.ts'
 import type { TestCheck } from '../../read/test-forms.ts'
-import { belongsTo, declaredBy, type Observation, servicesOf } from '../observation.ts'
 
 export interface Answer {
   /** Of the response, or of the command. */
@@ -31,27 +31,26 @@ export class NotTried extends Error {
 }
 
 /** The object that a check names, as it is declared. */
-export const findTarget = (check: TestCheck, observation: Observation): AnyObject | undefined =>
+export const findTarget = (check: TestCheck, snapshot: Snapshot): AnyObject | undefined =>
   findTargets(
     check,
-    declaredBy(observation).map(({ object }) => object),
+    declaredBy(snapshot).map(({ object }) => object),
   )[0]
 
 /** The app's Service with this name, as it is in the cluster. */
-export const findService = (observation: Observation, name: string, namespace?: string): Service | undefined =>
-  servicesOf(observation).find(
-    ({ service: { metadata } }) => metadata.name === name && metadata.namespace === namespace,
-  )?.service
+export const findService = (snapshot: Snapshot, name: string, namespace?: string): Service | undefined =>
+  servicesOf(snapshot).find(({ service: { metadata } }) => metadata.name === name && metadata.namespace === namespace)
+    ?.service
 
 /** The ready pods that may have answered a check. A command on this machine can reach all of them. */
-export function podsBehind(check: TestCheck, observation: Observation): readonly Pod[] {
-  const { pods, workloads } = observation
-  const target = findTarget(check, observation)
+export function podsBehind(check: TestCheck, snapshot: Snapshot): readonly Pod[] {
+  const { pods, workloads } = snapshot
+  const target = findTarget(check, snapshot)
   if (!target) return workloads.flatMap(workload => workload.pods).filter(isServing)
   if (!('http' in check)) return pods.filter(pod => belongsTo(pod, target) && isServing(pod))
   const names = target.kind === 'Ingress' ? listBackends(target, check.path) : [target.metadata.name]
   return names.flatMap(name => {
-    const service = findService(observation, name, target.metadata.namespace)
+    const service = findService(snapshot, name, target.metadata.namespace)
     return service ? endpointsOf(service, pods) : []
   })
 }

@@ -13,12 +13,12 @@ import { quote } from '../../../../engine/shell/quote.ts'
 import { expandHome } from '../../../../engine/state/home.ts'
 import { pickControlPlane } from '../../../../kube/api/cluster.ts'
 import { kubectlScript } from '../../../../kube/checks/scene.ts'
+import { declaredBy, type Snapshot, servicesOf } from '../../../../kube/manifest/judge/snapshot.ts'
 import { tcpPortsOf } from '../../../../kube/manifest/service-ports.ts'
 import { findLocalPort } from '../../../daemons/open-forwards.ts'
 import { clientPorts, loadBalancerPorts, serviceName } from '../../../inventory/client-ports.ts'
 import { variablePrefixOf } from '../../read/test-field.ts'
 import type { TestCommand } from '../../read/test-forms.ts'
-import { declaredBy, type Observation, servicesOf } from '../observation.ts'
 import { listRoutes } from '../routes.ts'
 import { type Answer, describeTimeout, NotTried, podsBehind } from './answer.ts'
 import { connectToService } from './requests.ts'
@@ -30,10 +30,8 @@ const oneAtATime = pLimit(1)
 const notExecuted: readonly unknown[] = [126, 127]
 
 /** Throws `NotTried`, and `CheckFailed` if there is no pod to run it in. */
-export async function runCommand(run: Run, check: TestCommand, observation: Observation): Promise<Answer> {
-  const answer = await (check.in
-    ? runInPod(run, check, observation)
-    : oneAtATime(() => runHere(run, check, observation)))
+export async function runCommand(run: Run, check: TestCommand, snapshot: Snapshot): Promise<Answer> {
+  const answer = await (check.in ? runInPod(run, check, snapshot) : oneAtATime(() => runHere(run, check, snapshot)))
   if (check.expect.status !== 0 || !notExecuted.includes(answer.status)) return answer
   throw new NotTried(
     lastLines(answer.text, 1).join() || `it ended with status ${answer.status}`,
@@ -41,12 +39,12 @@ export async function runCommand(run: Run, check: TestCommand, observation: Obse
   )
 }
 
-async function runHere(run: Run, check: TestCommand, observation: Observation): Promise<Answer> {
-  const { folder = '.' } = run.lab.apps?.[observation.app] ?? {}
+async function runHere(run: Run, check: TestCommand, snapshot: Snapshot): Promise<Answer> {
+  const { folder = '.' } = run.lab.apps?.[snapshot.app] ?? {}
   const ended = new AbortController()
   try {
-    await openUsualPorts(run, check, observation, ended.signal)
-    const variables = await openServices(run, observation, ended.signal)
+    await openUsualPorts(run, check, snapshot, ended.signal)
+    const variables = await openServices(run, snapshot, ended.signal)
     const result = await runProgram('bash', ['-e', '-c', withPipefail(check.run, 'action')], {
       cwd: resolve(dirname(run.lab.file), expandHome(folder)),
       env: { ...process.env, ...variables },
@@ -74,16 +72,11 @@ function describeInterruption({ stopped, signal }: ProgramResult, check: TestCom
 }
 
 /** Opens the app's ports on loopback under the numbers that `forward` gives them, unless that has opened them. */
-async function openUsualPorts(
-  run: Run,
-  check: TestCommand,
-  observation: Observation,
-  signal: AbortSignal,
-): Promise<void> {
-  const { services, catalog } = observation
-  const own = servicesOf(observation).map(({ service }) => serviceName(service))
+async function openUsualPorts(run: Run, check: TestCommand, snapshot: Snapshot, signal: AbortSignal): Promise<void> {
+  const { services, catalog } = snapshot
+  const own = servicesOf(snapshot).map(({ service }) => serviceName(service))
   const objectsOf = (declared: typeof catalog.objects) => declared.map(({ object }) => object)
-  const hasRoutes = listRoutes(objectsOf(declaredBy(observation)), objectsOf(catalog.objects)).length > 0
+  const hasRoutes = listRoutes(objectsOf(declaredBy(snapshot)), objectsOf(catalog.objects)).length > 0
   const forwards = [
     ...clientPorts(run, services).map(each => ({ ...each, localPort: toUnprivilegedPort(each.port) })),
     ...loadBalancerPorts(run, services),
@@ -104,12 +97,12 @@ async function openUsualPorts(
 }
 
 /** Opens a free port for the first port of each Service, and returns the variables that name them. */
-async function openServices(run: Run, observation: Observation, signal: AbortSignal): Promise<NodeJS.ProcessEnv> {
+async function openServices(run: Run, snapshot: Snapshot, signal: AbortSignal): Promise<NodeJS.ProcessEnv> {
   const variables: NodeJS.ProcessEnv = {}
-  for (const { service } of servicesOf(observation)) {
+  for (const { service } of servicesOf(snapshot)) {
     const [first] = tcpPortsOf(service)
     if (!first) continue
-    const connect = () => connectToService(run, service, first, observation)
+    const connect = () => connectToService(run, service, first, snapshot)
     const { port } = await run.ports.forwardTo(0, connect, undefined, signal)
     variables[`${variablePrefixOf(service)}_HOST`] = loopback
     variables[`${variablePrefixOf(service)}_PORT`] = String(port)
@@ -132,8 +125,8 @@ wait $job`
 /** What kubectl may need to start on a busy host. */
 const kubectlSeconds = 30
 
-async function runInPod(run: Run, check: TestCommand, observation: Observation): Promise<Answer> {
-  const [pod] = podsBehind(check, observation)
+async function runInPod(run: Run, check: TestCommand, snapshot: Snapshot): Promise<Answer> {
+  const [pod] = podsBehind(check, snapshot)
   expect(pod !== undefined, `${check.in} has no ready pod`)
   const { namespace = '', name } = pod.metadata
   const container = check.container ?? pod.spec.containers[0]?.name ?? ''

@@ -3,12 +3,12 @@ import { clip } from '../../../../engine/report/text.ts'
 import { sanitizeForLog } from '../../../../engine/shell/redact.ts'
 import type { Pod } from '../../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../../kube/api/reader.ts'
+import { listOwnSettings } from '../../../../kube/manifest/judge/clients.ts'
 import { lastWords, readLog } from '../../../../kube/manifest/judge/pod-failures/evidence.ts'
+import { declaredBy, type Snapshot } from '../../../../kube/manifest/judge/snapshot.ts'
 import { maskPasswordsIn, secretsInCommand, secretsOf } from '../../../../kube/manifest/passwords.ts'
 import { mappingAt } from '../../../../kube/manifest/selectors.ts'
-import { listOwnSettings } from '../../../../kube/manifest/service-addresses.ts'
 import type { TestCheck } from '../../read/test-forms.ts'
-import { declaredBy, type Observation } from '../observation.ts'
 
 type Mask = (text: string) => string
 
@@ -16,8 +16,8 @@ type Mask = (text: string) => string
 const longValue = 16
 
 /** Masks the run's secrets, and also those in the app's manifests and in the check: a command may print any of them. */
-export function createMask(check: TestCheck, observation: Observation): Mask {
-  const inObjects = declaredBy(observation).flatMap(({ object }) => {
+export function createMask(check: TestCheck, snapshot: Snapshot): Mask {
+  const inObjects = declaredBy(snapshot).flatMap(({ object }) => {
     if (object.kind !== 'Secret') return listOwnSettings(object).flatMap(([name, value]) => secretsOf(name, value))
     const decoded = Object.entries(mappingAt(object, 'data')).map(([key, value]) => [
       key,

@@ -5,13 +5,13 @@ import { loopback } from '../../../../engine/play/run/ports.ts'
 import type { Run } from '../../../../engine/play/run/run.ts'
 import { expect } from '../../../../engine/play/steps/checks.ts'
 import type { AnyObject, Service } from '../../../../kube/api/objects.ts'
+import { findScheme } from '../../../../kube/manifest/judge/ports.ts'
+import { declaredBy, type Snapshot } from '../../../../kube/manifest/judge/snapshot.ts'
 import { endpointsOf, resolvePort, type ServicePort } from '../../../../kube/manifest/service-ports.ts'
 import { compare } from '../../../checks/expectations.ts'
 import { choosePort, exchange, findIngressOrigin, readBody } from '../../../checks/requests.ts'
 import { clientPorts, pickNode } from '../../../inventory/client-ports.ts'
 import type { TestRequest } from '../../read/test-forms.ts'
-import { declaredBy, type Observation } from '../observation.ts'
-import { findScheme } from '../ports.ts'
 import { type Answer, describeTimeout, findService, findTarget, NotTried } from './answer.ts'
 
 interface Destination {
@@ -20,21 +20,21 @@ interface Destination {
 }
 
 /** Throws `CheckFailed` if the connection fails. */
-export function sendTestRequest(run: Run, check: TestRequest, observation: Observation): Promise<Answer> {
+export function sendTestRequest(run: Run, check: TestRequest, snapshot: Snapshot): Promise<Answer> {
   const limit = AbortSignal.timeout(Math.round(check.timeout * 1000))
-  return readAnswer(run, check, observation).catch(error => {
+  return readAnswer(run, check, snapshot).catch(error => {
     if (!limit.aborted) throw error
     return { text: '', interruption: describeTimeout(check) }
   })
 }
 
-async function readAnswer(run: Run, check: TestRequest, observation: Observation): Promise<Answer> {
+async function readAnswer(run: Run, check: TestRequest, snapshot: Snapshot): Promise<Answer> {
   const { method, path, timeout, expect: expected } = check
-  const target = findTarget(check, observation)
+  const target = findTarget(check, snapshot)
   if (!target)
     throw new NotTried(`the app has no ${check.http}`, `Correct the test: ${commandFor(run.lab, 'up', '--check')}`)
   const { origin, connect } =
-    target.kind === 'Ingress' ? toIngress(run, check, target) : toService(run, check, target, observation)
+    target.kind === 'Ingress' ? toIngress(run, check, target) : toService(run, check, target, snapshot)
   const options = { run, connect, limitMs: Math.round(timeout * 1000), ...encodeBody(check) }
   const { url, response } = await exchange(method, origin + path, check, options)
   const status = response.statusCode
@@ -68,17 +68,17 @@ const toIngress = (run: Run, check: TestRequest, ingress: AnyObject): Destinatio
   },
 })
 
-function toService(run: Run, check: TestRequest, { metadata }: AnyObject, observation: Observation): Destination {
-  const service = findService(observation, metadata.name, metadata.namespace)
+function toService(run: Run, check: TestRequest, { metadata }: AnyObject, snapshot: Snapshot): Destination {
+  const service = findService(snapshot, metadata.name, metadata.namespace)
   const port = service && choosePort(service, check.port)
   expect(service !== undefined && port !== undefined, `the cluster has no ${check.http} with that port`)
-  const routes = declaredBy(observation).map(({ object }) => object)
-  const scheme = findScheme(service, port, observation.pods, routes) ?? 'http'
+  const routes = declaredBy(snapshot).map(({ object }) => object)
+  const scheme = findScheme(service, port, snapshot.pods, routes) ?? 'http'
   // A program may accept only the host names that its clients use.
   const host = port.nodePort
     ? `${run.ports.clientAddressOf(pickNode(run)) ?? loopback}:${port.nodePort}`
     : `${metadata.name}:${port.port}`
-  return { origin: `${scheme}://${host}`, connect: () => connectToService(run, service, port, observation) }
+  return { origin: `${scheme}://${host}`, connect: () => connectToService(run, service, port, snapshot) }
 }
 
 /** At its NodePort, as a client does. Otherwise from the node of one of its pods, which no NetworkPolicy keeps out. */
@@ -86,7 +86,7 @@ export async function connectToService(
   run: Run,
   service: Service,
   port: ServicePort,
-  { pods }: Observation,
+  { pods }: Snapshot,
 ): Promise<Duplex> {
   const { clusterIP = 'None', externalTrafficPolicy } = service.spec
   const [pod] = endpointsOf(service, pods)

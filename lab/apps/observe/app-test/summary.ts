@@ -2,10 +2,10 @@
 import { basename } from 'node:path'
 import type { Run } from '../../../../engine/play/run/run.ts'
 import { counted, truncateList } from '../../../../engine/report/text.ts'
+import type { Verdict } from '../../../../kube/manifest/judge/verdict.ts'
 import { objectsOf } from '../../../inventory/lab-apps.ts'
 import { formatScalar } from '../../read/entry-yaml.ts'
 import { draftTest } from '../../read/test-field.ts'
-import type { Verdict } from '../verdict.ts'
 
 /** Below the apps' addresses. */
 const rank = 4

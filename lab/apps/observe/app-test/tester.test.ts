@@ -30,6 +30,8 @@ interface Trial {
   readonly server?: Server
   readonly nodePort?: number
   readonly isRestore?: boolean
+  /** Of the pod. */
+  readonly openPorts?: number[]
   /** The run has changed something, and waits for the app. */
   readonly isStarting?: boolean
 }
@@ -49,7 +51,7 @@ async function up(checks: readonly object[] | undefined, { server = createServer
     spec: { type: 'NodePort', ports: [{ port: 5000, targetPort: 5000, nodePort, protocol: 'TCP' }] },
   })
   lab.edit('Deployment', 'web', { spec: { selector: { matchLabels: { app: 'web' } } } })
-  lab.openPorts = [5000]
+  lab.openPorts = trial.openPorts ?? [5000]
   writeProgram(lab.folder, 'bin/kubectl', kubectl)
   const db = objectOf('v1', 'Secret', 'db', { data: { password: btoa(`${password}\n`) } })
   const documents = documentsOf([deployment('web'), service('web', 30001), db])
@@ -178,6 +180,14 @@ test('without a test, the last line says so, and there is a line to paste', asyn
   expect(result.lastLine).toBe('the lab is up; shop has no test')
   expect(result.text).toContain('\nshop: { folder: ., test: [{ http: service/web, path: / }] }')
   expect((await up([])).lastLine).toBe('the lab is up')
+})
+
+test('a pod that listens only on another port fails the app, unless its test passes', async () => {
+  const trials = [undefined, [{ run: 'exit 1' }], [{ run: 'true' }]].map(checks => up(checks, { openPorts: [9] }))
+  const [untested, failing, passing] = await Promise.all(trials)
+  const ofService = { message: expect.stringContaining('Service default/web leads to no listener') }
+  expect([untested?.failure, failing?.failure, passing?.failure]).toMatchObject([ofService, ofService, undefined])
+  expect(passing?.text).toContain('the program listens on 9')
 })
 
 test("a submission's test never runs", async () => {

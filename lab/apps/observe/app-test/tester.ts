@@ -4,14 +4,14 @@ import type { Run } from '../../../../engine/play/run/run.ts'
 import { CheckFailed } from '../../../../engine/play/steps/checks.ts'
 import { cluster } from '../../../../kube/api/cluster.ts'
 import type { ClusterReader } from '../../../../kube/api/reader.ts'
-import { startOf } from '../../../../kube/manifest/judge/pod-failures/certainty.ts'
+import { type AppProblem, isFailure } from '../../../../kube/manifest/judge/problem.ts'
+import { patienceFor } from '../../../../kube/manifest/judge/request-rules.ts'
+import type { Snapshot } from '../../../../kube/manifest/judge/snapshot.ts'
+import { mayPass } from '../../../../kube/manifest/judge/timing.ts'
+import { toVerdict, type Verdict } from '../../../../kube/manifest/judge/verdict.ts'
 import { compare, showExpected } from '../../../checks/expectations.ts'
 import { onlyReads, readTest, showCheck } from '../../read/test-field.ts'
 import type { TestCheck } from '../../read/test-forms.ts'
-import type { History, Observation } from '../observation.ts'
-import type { AppProblem } from '../problem.ts'
-import { errorSeconds } from '../request-rules.ts'
-import { toVerdict, type Verdict } from '../verdict.ts'
 import { type Answer, NotTried, podsBehind } from './answer.ts'
 import { runCommand } from './commands.ts'
 import { createMask, quoteLogs, quoteOutput } from './evidence.ts'
@@ -19,9 +19,6 @@ import { sendTestRequest } from './requests.ts'
 
 /** With `reads`, a run sends only the GET requests of a test, and so changes no data. */
 export type TestScope = 'all' | 'reads'
-
-/** `survey` makes `quietSeconds` current. */
-type Waiting = History & { survey(): Promise<void> }
 
 interface Progress {
   /** The checks that have passed, by index. They are not repeated: a second POST may be refused. */
@@ -43,21 +40,20 @@ export class AppTester {
     this.#scope = scope
   }
 
-  /** Runs the checks in order, up to the first failure. With a history, that is pending while the app may be starting. */
-  async addTest<T extends { readonly verdict: Verdict; readonly observation: Observation }>(
-    judged: T,
-    history?: Waiting,
-  ): Promise<T> {
-    const { verdict, observation } = judged
-    const { app, now } = observation
+  /** Runs the checks in order, up to the first failure. While a run waits, that is pending while the app may be starting. */
+  async addTest<T extends { readonly verdict: Verdict; readonly snapshot: Snapshot }>(judged: T): Promise<T> {
+    const { verdict, snapshot } = judged
+    const { app, now, history, workloads } = snapshot
     const checks = readTest(this.#run.lab.apps?.[app])
-    if (verdict.state !== 'works' || checks.length === 0) return judged
+    if (checks.length === 0) return judged
+    const trusting = toVerdict(app, verdict.problems.map(trustTest))
+    if (trusting.state !== 'works') return trusting.state === 'fails' ? judged : { ...judged, verdict: trusting }
     const { passed, firstTries } = this.#progress.getOrInsert(app, { passed: new Set(), firstTries: new Map() })
     const leftOut = this.#scope === 'all' ? [] : checks.filter(check => !onlyReads(check))
     const problems: AppProblem[] = []
     for (const [index, check] of checks.entries()) {
       if (passed.has(index) || leftOut.includes(check)) continue
-      const failure = await this.#tryCheck(check, observation)
+      const failure = await this.#tryCheck(check, snapshot)
       if (!failure) {
         passed.add(index)
         continue
@@ -69,10 +65,9 @@ export class AppTester {
         problems.push(toDoubt(problem, missed, this.#run))
         continue
       }
-      const waitedSeconds = now - firstTries.getOrInsert(index, now)
-      const seconds = status === 503 ? errorSeconds.unavailable : errorSeconds.other
-      const isPending =
-        !problem.isUnknown && history && (await mayBeStarting(observation, history, waitedSeconds, seconds))
+      const since = history?.hasChanged ? firstTries.getOrInsert(index, now) : undefined
+      const pods = workloads.flatMap(workload => workload.pods)
+      const isPending = !problem.isUnknown && mayPass(snapshot, pods, { ...patienceFor(status), since })
       problems.push({ ...problem, ...(isPending && { isPending }) })
       break
     }
@@ -80,32 +75,31 @@ export class AppTester {
       passed: checks.filter((_, index) => passed.has(index)).map(showCheck),
       leftOut: leftOut.map(showCheck),
     }
-    return { ...judged, verdict: { ...toVerdict(app, [...problems, ...verdict.problems]), test } }
+    // What a test that fails has not disproved is its likely cause.
+    const others = problems.some(isFailure) ? verdict.problems : trusting.problems
+    return { ...judged, verdict: { ...toVerdict(app, [...others, ...problems]), test } }
   }
 
   /** Undefined if the check passes. */
-  async #tryCheck(check: TestCheck, observation: Observation) {
+  async #tryCheck(check: TestCheck, snapshot: Snapshot) {
     const run = this.#run
     const object = showCheck(check)
-    const mask = createMask(check, observation)
+    const mask = createMask(check, snapshot)
     const fail = async (got: string, { status, text = '' }: Partial<Answer> = {}) => {
-      const logs = await quoteLogs(this.#reader, podsBehind(check, observation), mask)
+      const logs = await quoteLogs(this.#reader, podsBehind(check, snapshot), mask)
       const expected = Object.entries(check.expect).map(([field, wanted]) => `${field} ${showExpected(wanted ?? '')}`)
       const problem: AppProblem = {
         object,
         message: `${object} fails the test`,
         cause: mask(`expected ${expected.join(' and ')}; ${got}`),
         stderr: [...quoteOutput(check, text, mask), ...logs],
-        next: `Correct the app or its test. For the whole log: ${commandFor(run.lab, 'logs', observation.app)}`,
+        next: `Correct the app or its test. For the whole log: ${commandFor(run.lab, 'logs', snapshot.app)}`,
       }
       return { problem, status }
     }
-    if (this.#scope === 'all')
-      run.reach().waiting(cluster.name, `the test of ${observation.app}`, check.timeout, object)
+    if (this.#scope === 'all') run.reach().waiting(cluster.name, `the test of ${snapshot.app}`, check.timeout, object)
     try {
-      const answer = await ('http' in check
-        ? sendTestRequest(run, check, observation)
-        : runCommand(run, check, observation))
+      const answer = await ('http' in check ? sendTestRequest(run, check, snapshot) : runCommand(run, check, snapshot))
       run.signal.throwIfAborted()
       const { status, text, interruption } = answer
       if (interruption) return await fail(interruption, answer)
@@ -139,15 +133,5 @@ const toDoubt = (problem: AppProblem, missed: TestCheck, { lab }: Run): AppProbl
   severity: 'warning',
 })
 
-/** An app is starting after a change or a restart, until it and what it may need have been quiet for `seconds`. */
-async function mayBeStarting(
-  { workloads, now }: Observation,
-  history: Waiting,
-  waitedSeconds: number,
-  seconds: number,
-): Promise<boolean> {
-  const pods = workloads.flatMap(workload => workload.pods)
-  if (!history.hasChanged && pods.every(pod => now - startOf(pod) >= errorSeconds.unavailable)) return false
-  await history.survey()
-  return waitedSeconds < seconds || pods.some(pod => history.quietSeconds(pod) < seconds)
-}
+const trustTest = (problem: AppProblem): AppProblem =>
+  problem.yieldsToTest ? { ...problem, severity: 'warning' } : problem

@@ -1,9 +1,10 @@
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import type { Service } from '../../../kube/api/objects.ts'
 import { Catalog, type Declared } from '../../../kube/manifest/catalog.ts'
-import { type App, readApps } from '../read/app.ts'
+import { findAddress } from '../../../kube/manifest/judge/clients.ts'
 import { manifest, pod, writeProject } from '../testing/project.ts'
-import { isClientOf } from './clients.ts'
+import { type App, readApps } from './app.ts'
 
 test.each([
   ['ENV DB_HOST=db', true],
@@ -16,5 +17,5 @@ test.each([
   const [{ documents }] = (await readApps({ apps, file: join(root, 'lab.yaml'), groups: new Map() })) as [App]
   const catalog = new Catalog('lab', [{ name: 'shop', system: 'shop', documents }])
   const [db, web] = [catalog.ofKind('Service')[0], catalog.ofKind('Pod')[0]] as [Declared, Declared]
-  expect(isClientOf(db, web, catalog)).toBe(isClient)
+  expect(findAddress(db.object as unknown as Service, web, { catalog, workloads: [] }) === 'name').toBe(isClient)
 })

@@ -1,10 +1,12 @@
 import { expect, test } from 'vitest'
-import type { Job, Node, Pod, Service } from '../../../api/objects.ts'
-import { service, withMetadata } from '../../testing/objects.ts'
-import { at, crashed, podOf, running, warning } from '../../testing/pods.ts'
-import { findCause } from './cause.ts'
-import { Startup, type Survey } from './certainty.ts'
-import { type Cause, findCrash } from './evidence.ts'
+import type { Job, Node, Pod, Service } from '../../api/objects.ts'
+import { crd, service, withMetadata } from '../testing/objects.ts'
+import { at, crashed, podOf, running, warning } from '../testing/pods.ts'
+import { findCause, type PodFailure } from './pod-failures/cause.ts'
+import { findCrash } from './pod-failures/evidence.ts'
+import type { History, Snapshot } from './snapshot.ts'
+import { snapshotOf } from './testing/scene.ts'
+import { isInLongBackOff, mayRecover, record } from './timing.ts'
 
 const services = ['db', 'web'].map(name => withMetadata(service(name), { namespace: 'default' }) as unknown as Service)
 const probed = { readinessProbe: { tcpSocket: { port: 80 } } }
@@ -12,20 +14,30 @@ const crashAt = (time: number, name = 'web', ended = {}) =>
   podOf(name, crashed({ startedAt: at(time), finishedAt: at(time), ...ended }))
 const listening = (...open: number[]) => new Map([['db', { open, local: [] }]])
 
-type Look = Partial<Survey> & { readonly now: number; readonly pods: readonly [Pod, ...Pod[]] }
+const busy = new Map([['db', { open: [], local: [], cpuSeconds: 100 }]])
 
-/** Whether the failure of the first pod is certain after each look. */
-function decide(looks: readonly Look[], { log = '', hasOperators = false } = {}): readonly boolean[] {
-  const startup = new Startup({ startSeconds: 600, hasOperators })
+type Look = Partial<Snapshot> & { readonly now: number; readonly pods: readonly [Pod, ...Pod[]] }
+
+/** The snapshot of each look, with the failure of its first pod. */
+function follow(looks: readonly Look[], hasOperators = false) {
+  const empty = snapshotOf({ objects: hasOperators ? [crd('a.test')] : [] })
+  const began = looks[0]?.now ?? 0
+  let history: History = { began, limitSeconds: 600, hasChanged: true, cpu: new Map(), progress: new Map() }
   return looks.map(look => {
-    startup.record({ jobs: [], nodes: [], warnings: [], services, listeners: new Map(), ...look })
+    const snapshot = { ...empty, services, ...look }
     const [pod] = look.pods
-    const evidence = { pod, warnings: [], crash: findCrash(pod, look.now), log }
-    return startup.isCertain(evidence, findCause(evidence) as Cause)
+    const { warnings, listeners, now } = snapshot
+    const evidence = { pod, warnings, crash: findCrash(pod, now), listeners: listeners.get(pod.metadata.uid) }
+    history = record(history, snapshot)
+    return [{ ...snapshot, history }, { evidence, cause: findCause(evidence) } as PodFailure] as const
   })
 }
 
-test('a crash from before the run is not certain, because the run may have cured it', () => {
+/** Whether that failure is final after each look. */
+const decide = (looks: readonly Look[], { hasOperators = false } = {}): readonly boolean[] =>
+  follow(looks, hasOperators).map(look => !mayRecover(...look))
+
+test('a crash from before the run is not final, because the run may have cured it', () => {
   expect(
     decide([
       { now: 100, pods: [crashAt(90)] },
@@ -39,7 +51,7 @@ test.each([
   ['node.kubernetes.io/unreachable', false],
   ['node.kubernetes.io/not-ready', false],
   ['node.kubernetes.io/unschedulable', true],
-])('whether a crash is certain while a node has the taint %s', (key, isCertain) => {
+])('whether a crash is final while a node has the taint %s', (key, isCertain) => {
   const nodes = [{ spec: { taints: [{ key, effect: 'NoSchedule' }] } }] as unknown as Node[]
   expect(
     decide([
@@ -50,7 +62,7 @@ test.each([
   ).toEqual([false, isCertain, true])
 })
 
-test('what nothing can cure is certain at once, although a database is starting', () => {
+test('what nothing can cure is final at once, although a database is starting', () => {
   const pods = [crashAt(90, 'web', { reason: 'OOMKilled' }), podOf('db', running(5, false), probed)] as const
   expect(decide([{ now: 100, pods }])).toEqual([true])
 })
@@ -58,11 +70,11 @@ test('what nothing can cure is certain at once, although a database is starting'
 test.each([
   ['is not ready', podOf('db', running(5, false), probed), podOf('db', running(5), probed)],
   ['has no probe, and does not listen', podOf('db', running(5)), podOf('db', running(5))],
-])('a crash is not certain while a database %s, nor before the next attempt', (_, starting, started) => {
+])('a crash is not final while a database %s, nor before the next attempt', (_, starting, started) => {
   expect(
     decide([
       { now: 10, pods: [crashAt(9), starting], listeners: listening() },
-      { now: 300, pods: [crashAt(299), starting], listeners: listening() },
+      { now: 300, pods: [crashAt(299), starting], listeners: busy },
       { now: 310, pods: [crashAt(299), started], listeners: listening(80) },
       { now: 590, pods: [crashAt(299), started], listeners: listening(80) },
       { now: 600, pods: [crashAt(599), started], listeners: listening(80) },
@@ -70,7 +82,13 @@ test.each([
   ).toEqual([false, false, false, false, true])
 })
 
-const twice = (others: readonly Pod[], more: Partial<Pick<Survey, 'jobs'>> = {}): readonly Look[] =>
+test('a pod that stays idle without becoming ready is no longer starting', () => {
+  const db = podOf('db', running(5, false), probed)
+  const looks = [10, 100, 140].map((now): Look => ({ now, pods: [crashAt(now), db], listeners: listening() }))
+  expect(decide(looks)).toEqual([false, false, true])
+})
+
+const twice = (others: readonly Pod[], more: Partial<Pick<Snapshot, 'jobs'>> = {}): readonly Look[] =>
   [10, 30].map(now => ({ now, pods: [crashAt(now), ...others], ...more }))
 
 test('a pod that waits for the crashing one does not prolong the wait', () => {
@@ -103,7 +121,7 @@ test('a server that has yet to try again may cure its client', () => {
   expect([2, 9].map(time => decide(twice([cache, crashAt(time, 'db')])).at(-1))).toEqual([false, true])
 })
 
-test('a crash from before the recovery of a server is not certain', () => {
+test('a crash from before the recovery of a server is not final', () => {
   expect(
     decide([
       { now: 2, pods: [crashAt(1), podOf('db', running(1, false), probed)] },
@@ -125,16 +143,14 @@ test('an operator gets a minute to create a Secret', () => {
   ])
 })
 
-test('a probe that fails is certain only once its pod has been idle', () => {
-  const startup = new Startup({ startSeconds: 600, hasOperators: false })
+test('a probe that fails is final only once its pod has been idle', () => {
   const pod = podOf('web', running(5, false), probed)
   const warnings = [warning(pod, 'Readiness probe failed: connection refused', 9)]
-  const decisions = [1, 9, 17, 17.05].map((cpuSeconds, index) => {
-    startup.record({ now: 20 + 15 * index, pods: [pod], jobs: [], nodes: [], warnings, services, listeners: new Map() })
-    const evidence = { pod, warnings, listeners: { open: [], local: [80], cpuSeconds } }
-    return startup.isCertain(evidence, findCause(evidence) as Cause)
+  const looks = [1, 9, 17, 17.05].map((cpuSeconds, index): Look => {
+    const listeners = new Map([['web', { open: [], local: [80], cpuSeconds }]])
+    return { now: 20 + 15 * index, pods: [pod], warnings, listeners }
   })
-  expect(decisions).toEqual([false, false, false, true])
+  expect(decide(looks)).toEqual([false, false, false, true])
 })
 
 test('after a restart of the lab, an old database is starting again', () => {
@@ -146,14 +162,15 @@ test('after a restart of the lab, an old database is starting again', () => {
 })
 
 test('a placeholder has to be seen all the time, and its pod is not starting', () => {
-  const startup = new Startup({ startSeconds: 600, hasOperators: false })
   const db = podOf('db', running(5))
-  const idle = [undefined, undefined, 'tail', 'tail'].map((placeholder, index) =>
-    startup.measureIdleSeconds(db, { open: [], local: [], placeholder }, 10 * index),
-  )
-  expect(idle).toEqual([0, 10, 0, 10])
-  const listeners = new Map([['db', { open: [], local: [], placeholder: 'tail' }]])
-  expect(decide([10, 140].map((now): Look => ({ now, pods: [crashAt(now), db], listeners })))).toEqual([false, true])
+  const decideWith = (...placeholders: readonly (string | undefined)[]) =>
+    decide(
+      placeholders.map((placeholder, index): Look => {
+        const now = 10 + 20 * index
+        return { now, pods: [crashAt(now), db], listeners: new Map([['db', { open: [], local: [], placeholder }]]) }
+      }),
+    )
+  expect(decideWith(undefined, 'tail', 'tail')).toEqual([false, false, true])
 })
 
 const looping = (restartCount: number) => podOf('web', { ...crashed(), restartCount })
@@ -167,11 +184,8 @@ test.each<[string, Look['pods'], number, boolean]>([
   ['a pull that has failed long before the run', [pulling], 100, true],
   ['a pull of this run', [pulling], 5, false],
 ])('whether the back-off is long after %s', (_, pods, firstLook, isLong) => {
-  const startup = new Startup({ startSeconds: 600, hasOperators: false })
-  for (const now of [firstLook, 100])
-    startup.record({ now, pods, jobs: [], nodes: [], warnings: [], services, listeners: new Map() })
-  const evidence = { pod: pods[0], warnings: [], crash: findCrash(pods[0], 100) }
-  expect(startup.isInLongBackOff(evidence, findCause(evidence) as Cause)).toBe(isLong)
+  const [, last] = follow([firstLook, 100].map(now => ({ now, pods })))
+  expect(last && isInLongBackOff(...last)).toBe(isLong)
 })
 
 test('a database that passes a probe of its Unix socket is starting until it has a port', () => {

@@ -1,13 +1,14 @@
 /** Which NetworkPolicies block a connection. Where the objects do not decide it, as for an `ipBlock`, none does. */
 import type { Json } from '../../../engine/report/events.ts'
-import type { AnyObject, Pod } from '../../../kube/api/objects.ts'
-import { fieldAt, type Mapping } from '../../../kube/manifest/read/parsed.ts'
-import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
-import { matches, podLabelsOf } from '../../../kube/manifest/selectors.ts'
-import { resolvePort, type ServicePort } from '../../../kube/manifest/service-ports.ts'
-import type { Observation } from './observation.ts'
+import type { AnyObject, Pod } from '../../api/objects.ts'
+import { fieldAt, type Mapping } from '../read/parsed.ts'
+import { stringsAt, valuesAt } from '../references.ts'
+import { matches, podLabelsOf } from '../selectors.ts'
+import { resolvePort, type ServicePort, targetOf } from '../service-ports.ts'
+import type { UnlocatedProblem } from './problem.ts'
+import type { LabSnapshot } from './snapshot.ts'
 
-type Network = Pick<Observation, 'policies' | 'namespaces'>
+type Network = Pick<LabSnapshot, 'policies' | 'namespaces'>
 type Direction = 'Ingress' | 'Egress'
 
 interface Peer {
@@ -57,15 +58,19 @@ const isPeer =
 const isPort =
   (number: number | undefined, protocol: string, resolve: (name: string) => number | undefined) =>
   (rule: Json): boolean => {
-    const { port, endPort, protocol: allowed = 'TCP' } = rule as Readonly<Record<string, string | number | undefined>>
+    const {
+      port,
+      endPort,
+      protocol: allowed = 'TCP',
+    } = Object(rule) as Readonly<Record<string, string | number | undefined>>
     if (allowed !== protocol || number === undefined) return false
     if (typeof port === 'string') return resolve(port) === number
     return port === undefined || (port <= number && number <= Number(endPort ?? port))
   }
 
 /** A policy sees the port of the pod, and not that of the Service. */
-const isTargetOf = ({ port, targetPort = port, protocol = 'TCP' }: ServicePort, pod: Pod) =>
-  isPort(resolvePort(pod, targetPort), protocol, name => resolvePort(pod, name))
+const isTargetOf = (port: ServicePort, pod: Pod) =>
+  isPort(targetOf(pod, port), port.protocol ?? 'TCP', name => resolvePort(pod, name))
 
 /** The policies that keep a workload from a port of a pod. */
 export function findBlocking(network: Network, client: AnyObject, pod: Pod, port: ServicePort): readonly AnyObject[] {
@@ -99,6 +104,13 @@ export const findBlockingOutsiders = (network: Network, pod: Pod, port: ServiceP
     isTargetOf(port, pod),
   )
 
-/** `NetworkPolicy deny-all`. */
-export const showPolicies = (policies: readonly AnyObject[]): string =>
-  `NetworkPolicy ${[...new Set(policies.map(({ metadata }) => metadata.name))].join(' and ')}`
+export function describeBlock(blocking: readonly AnyObject[], remedy: string): UnlocatedProblem {
+  const policies = [...new Set(blocking)]
+  const names = policies.map(({ metadata }) => metadata.name)
+  const omit = `omit: [${names.map(name => `NetworkPolicy/${name}`).join(', ')}]`
+  return {
+    message: `is blocked by NetworkPolicy ${names.join(' and ')}`,
+    policies,
+    next: `${remedy}. Or write \`${omit}\` in the app's entry.`,
+  }
+}

@@ -1,9 +1,9 @@
 /** An app fails if a liveness probe keeps restarting a container, which is ready for most of the time. */
-import type { Event, Pod } from '../../../kube/api/objects.ts'
-import { lastTransitionOf } from '../../../kube/manifest/judge/pod-failures/certainty.ts'
-import { secondsOf, timeOf, warningsOf } from '../../../kube/manifest/judge/pod-failures/evidence.ts'
-import { isServing } from '../../../kube/manifest/service-ports.ts'
+import type { Pod } from '../../api/objects.ts'
+import { isServing } from '../service-ports.ts'
+import { lastTransitionOf, secondsOf, timeOf, warningsOf } from './pod-failures/evidence.ts'
 import type { UnlocatedProblem } from './problem.ts'
+import type { LabSnapshot } from './snapshot.ts'
 
 /** The time that the kubelet needs to report a probe, or to stop a container. */
 const slackSeconds = 3
@@ -15,7 +15,7 @@ const longestDelaySeconds = 75
 const maxReportedFailures = 12
 
 /** The containers that their liveness probe would not yet have restarted, had it failed from the start. */
-export function listUnproven(pod: Pod, now: number) {
+function listUnproven(pod: Pod, now: number) {
   const { containers, terminationGracePeriodSeconds = 30 } = pod.spec
   return (isServing(pod) ? containers : []).flatMap(({ name, livenessProbe, startupProbe }) => {
     const status = pod.status.containerStatuses?.find(each => each.name === name)
@@ -30,13 +30,9 @@ export function listUnproven(pod: Pod, now: number) {
   })
 }
 
-/** One restart may be a slow start. With `isWaiting`, a container is pending until its probe has run, and while it fails. */
-export function examineLiveness(
-  pod: Pod,
-  warnings: readonly Event[],
-  now: number,
-  isWaiting: boolean,
-): UnlocatedProblem | undefined {
+/** One restart may be a slow start. While a run waits, a container is pending until its probe has run, and while it fails. */
+export function examineLiveness(pod: Pod, { warnings, now, history }: LabSnapshot): UnlocatedProblem | undefined {
+  const isWaiting = history !== undefined
   const failures = warningsOf(pod, warnings).filter(({ message }) => message?.startsWith('Liveness probe failed'))
   const next = "Correct the probe's port and path, or allow the program more time with a `startupProbe`."
   for (const { status, age, firstProbe, shortRun, ...probe } of listUnproven(pod, now)) {
@@ -57,6 +53,7 @@ export function examineLiveness(
         pod,
         cause: `pod ${pod.metadata.name}: container ${status.name} is restarted by its probe: ${last.message?.trim()}`,
         next,
+        isPending: false,
       }
     // The kubelet sends no probe to a container that it is stopping.
     const pause = count >= probe.failureThreshold ? probe.stopSeconds : 0

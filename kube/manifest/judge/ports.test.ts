@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import type { AnyObject, Pod, Service } from '../../../kube/api/objects.ts'
+import type { AnyObject, Pod, Service } from '../../api/objects.ts'
 import { findScheme } from './ports.ts'
 
 const metadata = { name: 'web', namespace: 'default', labels: { app: 'web' } }
