@@ -21,8 +21,10 @@ import {
   type ServicePort,
   tcpPortsOf,
 } from '../../../kube/manifest/service-ports.ts'
+import { hasSourceRanges } from '../../../systems/service-lb/ports.ts'
 import { findLocalPort, findWebAccess } from '../../daemons/open-forwards.ts'
 import {
+  bypassesSourceRanges,
   type ClientPort,
   clientPortOf,
   clientPorts,
@@ -144,10 +146,11 @@ async function listNodePorts(run: Run, snapshot: Snapshot): Promise<readonly Add
   const ports = listPorts(snapshot)
   if (!ports.some(({ port }) => port.nodePort)) return []
   const target = pickNode(run)
-  const isDirect = await isNodePortDirect(run, target, snapshot.services)
-  const [host, condition] = isDirect ? [run.ports.addressOf(target), ''] : [loopback, afterForward(run)]
+  const isNodeDirect = await isNodePortDirect(run, target, snapshot.services)
   const addresses = ports.map(async ({ service, port, scheme, outcome }) => {
     if (!port.nodePort) return []
+    const isDirect = isNodeDirect && !bypassesSourceRanges(run, service, port)
+    const [host, condition] = isDirect ? [run.ports.addressOf(target), ''] : [loopback, afterForward(run)]
     const description = serviceName(service)
     const usual = clientPortOf(run, snapshot.services, service, port, isDirect) ?? port.nodePort
     const leadsHere = (forward: ClientPort) =>
@@ -155,7 +158,10 @@ async function listNodePorts(run: Run, snapshot: Snapshot): Promise<readonly Add
     return {
       url: `${scheme ? `${scheme}://` : ''}${host}:${isDirect ? usual : await findLocalPort(run, usual, leadsHere)}`,
       remark: ` for ${description}${condition}`,
-      via: { target, port: port.nodePort, description },
+      // This machine may be outside the source ranges.
+      ...(hasSourceRanges(service)
+        ? { via: { target, port: port.port, description }, clusterIp: service.spec.clusterIP ?? '' }
+        : { via: { target, port: isDirect ? usual : port.nodePort, description } }),
       isForwarded: !isDirect,
       outcome,
       backend: { service, port },

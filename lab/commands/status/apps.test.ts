@@ -1,4 +1,4 @@
-// `status` and the end of `up` give the same verdict on an app. lab/apps/observe/verdict.test.ts has its rules.
+// `status` and the end of `up` give the same verdict on an app. kube/manifest/judge/verdict.test.ts has its rules.
 import { createServer } from 'node:http'
 import { connect } from 'node:net'
 import { expect, test } from 'vitest'
