@@ -2,7 +2,6 @@ import { promisify } from 'node:util'
 import { gunzip } from 'node:zlib'
 import { httpGet } from '../engine/connection/http-get.ts'
 import { compareVersions } from '../engine/resources/dpkg-probe.ts'
-import { minorOf } from './versions.ts'
 
 /** One version of a package in a repository's list (`Packages`). */
 export interface OfferedPackage {
@@ -51,7 +50,7 @@ export const upstreamVersion = (version: string): string => version.replace(/^\d
 export interface PackageQuery {
   /** Packages that are published together. */
   readonly names: readonly string[]
-  /** `2.3` */
+  /** `2.3`, or a major version. */
   readonly minor: string
   readonly architecture: string
 }
@@ -67,7 +66,7 @@ export function newestPatch(list: readonly OfferedPackage[], query: PackageQuery
       .filter(one => one.name === name && [architecture, 'all'].includes(one.architecture))
       .map(({ version }) => upstreamVersion(version))
       // A pre-release, `2.3.0~rc.1`, is not a patch.
-      .filter(version => minorOf(version) === minor && /^[\d.]+$/.test(version))
+      .filter(version => version.startsWith(`${minor}.`) && /^[\d.]+$/.test(version))
   const [first = [], ...others] = names.map(versionsOf)
   const common = first.filter(version => others.every(versions => versions.includes(version)))
   return [...common].sort(compareVersions).at(-1)

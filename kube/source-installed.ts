@@ -3,7 +3,7 @@ import type { Reach } from '../engine/resource/probe.ts'
 import { type Answer, present, unknown } from '../engine/resource/resource.ts'
 import { dpkgProbe, type PackagesState } from '../engine/resources/dpkg-probe.ts'
 import { heading, section } from '../engine/resources/path-state.ts'
-import { releasedRevision, type Source } from './source.ts'
+import { cniSeries, releasedRevision, type Source } from './source.ts'
 import { type Origins, type Vendor, vendors } from './upstream.ts'
 import { matchesFingerprint } from './upstream-keys.ts'
 import { minorOf, versions } from './versions.ts'
@@ -15,15 +15,17 @@ export interface Installed {
 }
 
 /** For each package, the prefix of the versions that need no reinstall. */
-function acceptedVersions(pinned?: string): Readonly<Record<string, string>> {
-  const anyPatch = ({ version }: { version: string }): string => `${minorOf(version)}.`
-  const kubernetes = pinned ? `${pinned}-` : anyPatch(versions.kubernetes)
+function acceptedVersions(
+  pinned?: string,
+  recorded: string = versions.kubernetes.version,
+): Readonly<Record<string, string>> {
+  const kubernetes = pinned ? `${pinned}-` : `${minorOf(recorded)}.`
   return {
     kubeadm: kubernetes,
     kubelet: kubernetes,
     kubectl: kubernetes,
-    'kubernetes-cni': anyPatch(versions.cniPlugins),
-    'containerd.io': anyPatch(versions.containerd),
+    'kubernetes-cni': `${cniSeries}.`,
+    'containerd.io': `${minorOf(versions.containerd.version)}.`,
   }
 }
 
@@ -50,6 +52,7 @@ export function findInstalledSource(
   nodes: readonly Answer<Installed>[],
   origins: Origins,
   pinned: string | undefined,
+  recorded?: string,
 ): Source | undefined {
   const [first] = nodes
   if (first?.is !== 'present') return undefined
@@ -61,7 +64,7 @@ export function findInstalledSource(
       : node.keys[vendor] === keys[vendor] && matchesFingerprint(keys[vendor], origins[vendor].fingerprint)
   const isComplete = (node: Installed): boolean =>
     vendors.every(vendor => hasKey(node, vendor)) &&
-    Object.entries(acceptedVersions(pinned)).every(
+    Object.entries(acceptedVersions(pinned, recorded)).every(
       ([name, prefix]) => node.packages[name]?.status === 'installed' && node.packages[name].version.startsWith(prefix),
     )
   if (!nodes.every(node => node.is === 'present' && isComplete(node.state))) return undefined

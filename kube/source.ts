@@ -59,7 +59,7 @@ export const packagesFact = (host: string): Fact<PackageVersions> => defineFact(
 export const sourceOf = (view: RoleView): Late<Source> => view.lab.fact(sourceFact)
 
 /**
- * Package versions for a host that has none yet, if they come from upstream: the fact `packages of HOST`. With a minor
+ * Package versions for a host that has none yet, if they come from upstream: the fact `packages of HOST`. With a series
  * only, the host chooses the patch; an error says why there is no version; undefined means not known yet.
  */
 export interface PackageVersions {
@@ -72,23 +72,28 @@ export interface PackageVersions {
 export const kubernetesVars = {
   name: 'kubernetes',
   vars: {
-    /** Such as `1.37.3`. Raising it upgrades the lab. By default, a new lab gets this release's, and keeps it. */
+    /** Such as `1.38.0`. Raising it upgrades the lab. By default, a new lab gets this release's, and keeps it. */
     version: '',
   },
 }
 
-/** The version of Kubernetes that the inventory pins. An upstream lab of another minor than the default pins its own. */
+/** The version of Kubernetes that the inventory pins. */
 export function pinnedVersion({ lab }: Pick<RoleView, 'lab'>): string | undefined {
   const [host] = lab.hostsOf(controlPlaneGroup)
-  const { kubernetes } = softwareOf({ lab }).versions
-  const isOwnPin = lab.source === 'upstream' && minorOf(kubernetes) !== minorOf(versions.kubernetes.version)
   // YAML reads 1.37 as a number, and roles are evaluated before that is reported.
-  return (host && String(lab.varsOf(host, kubernetesVars).version)) || (isOwnPin ? kubernetes : undefined)
+  return (host && String(lab.varsOf(host, kubernetesVars).version)) || undefined
 }
 
 /** The pinned Kubernetes version, or the lab's own. With upstream and no pin, the installed patch may differ. */
 export const desiredVersion = (view: Pick<RoleView, 'lab'>): string =>
   pinnedVersion(view) ?? softwareOf(view).versions.kubernetes
+
+/** Each repository of Kubernetes has the CNI plugins of its time, and any of this major version will do. */
+export const cniSeries = '1'
+
+/** What all versions begin with that a lab accepts from upstream: the minor that it has recorded. */
+const seriesOf = (view: Pick<RoleView, 'lab'>, product: keyof PackageVersions): string =>
+  product === 'cniPlugins' ? cniSeries : minorOf(softwareOf(view).versions[product])
 
 /** The version that a host gets. The mirror has one version per product; upstream may have newer patches. */
 export function versionOf(view: RoleView, product: keyof PackageVersions): Eventual<string> {
@@ -96,7 +101,7 @@ export function versionOf(view: RoleView, product: keyof PackageVersions): Event
   if (pinned) return pinned
   if (view.lab.source === 'mirror') return softwareOf(view).versions[product]
   const all = view.lab.fact(packagesFact(view.host))
-  return new Late(`newest ${minorOf(versions[product].version)} that is offered`, () => {
+  return new Late(`newest ${seriesOf(view, product)} that is offered`, () => {
     const version = all.value?.[product]
     if (version instanceof AndamioError) throw version
     return version
@@ -111,13 +116,13 @@ export const clusterImages = (view: Pick<RoleView, 'lab'>): ReturnType<typeof im
 export function kubernetesImage(view: RoleView, name: keyof ReturnType<typeof kubernetesImages>): Eventual<string> {
   const version = versionOf(view, 'kubernetes')
   if (!(version instanceof Late)) return kubernetesImages(version)[name]
-  return new Late(kubernetesImages(minorOf(versions.kubernetes.version))[name], () => {
+  return new Late(kubernetesImages(seriesOf(view, 'kubernetes'))[name], () => {
     const known = version.value
     return known === undefined ? undefined : kubernetesImages(known)[name]
   })
 }
 
-/** A package in the version from `versionOf`. With upstream, an installed patch of the same minor is kept. */
+/** A package in the version from `versionOf`. With upstream, an installed version of the same series is kept. */
 export function packageOf(view: RoleView, product: keyof PackageVersions, name: string): AptPackage {
   const version = versionOf(view, product)
   if (!(version instanceof Late)) {
@@ -125,8 +130,12 @@ export function packageOf(view: RoleView, product: keyof PackageVersions, name: 
     const hasEarlierNodes = product !== 'kubernetes' && first !== versions[product].version
     return { name, version: `${version}-*`, ...(hasEarlierNodes && { keeps: `${minorOf(first)}.*` }) }
   }
-  const minor = minorOf(versions[product].version)
-  return { name, version: version.map(known => (known === minor ? `${minor}.*` : `${known}-*`)), keeps: `${minor}.*` }
+  const series = seriesOf(view, product)
+  return {
+    name,
+    version: version.map(known => (known === series ? `${series}.*` : `${known}-*`)),
+    keeps: `${series}.*`,
+  }
 }
 
 /** Operating system of the host, known once it answers: Docker has a repository for each distribution. */

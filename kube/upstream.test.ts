@@ -134,7 +134,7 @@ const dockerList = '/linux/debian/dists/bookworm/stable/binary-amd64/Packages'
 test('reads lists from the repository, or from the folder of its key if only that is set', async () => {
   files = { '/core:/stable:/v1.36/deb/Packages': list, [`/docker${dockerList}`]: list }
   const { kubernetes, docker } = origins()
-  const offer = await fetchPackageLists({ kubernetes, docker }, [bookworm, bookworm], never)
+  const offer = await fetchPackageLists({ kubernetes, docker }, [bookworm, bookworm], never, '1.36.8')
   expect(offer).toMatchObject({ kubernetes: parsePackages(list), unread: [] })
   expect(offer.docker(bookworm)).toEqual(parsePackages(list))
   expect(requests.filter(path => path.endsWith('Packages'))).toHaveLength(2)
@@ -142,7 +142,7 @@ test('reads lists from the repository, or from the folder of its key if only tha
     kubernetes: { ...upstreamOrigins.kubernetes, keyUrl: `${kubernetes.url}/core:/stable:/v1.36/deb/Release.key` },
     docker: { ...upstreamOrigins.docker, keyUrl: `${docker.url}/linux/debian/gpg` },
   }
-  expect((await fetchPackageLists(byKey, [bookworm], never)).docker(bookworm)).toEqual(parsePackages(list))
+  expect((await fetchPackageLists(byKey, [bookworm], never, '1.36.8')).docker(bookworm)).toEqual(parsePackages(list))
 })
 
 test('uses no other server if only a key is set, with an unknown layout', async () => {
@@ -161,8 +161,8 @@ const offer = (kubernetes?: string, docker?: string): PackageLists => ({
   unread: [],
 })
 
-test('a new host gets the newest patches of the tested minors, and the control plane’s of Kubernetes', () => {
-  const host = { platform: bookworm, controlPlane: absent }
+test('a new host gets the newest patches of the lab’s minors, and the control plane’s of Kubernetes', () => {
+  const host = { platform: bookworm, controlPlane: absent, kubernetes: '1.36.8' }
   const all = list.replace('Package: kubelet', 'Package: kubectl\nVersion: 1.36.2-2.1\nArchitecture: amd64\n\n$&')
   const newest = { kubernetes: '1.36.2', cniPlugins: '1.9.1', containerd: '2.3.6' }
   expect(choosePackageVersions(offer(all, list), host)).toEqual(newest)
@@ -179,10 +179,10 @@ test('a new host gets the newest patches of the tested minors, and the control p
   })
 })
 
-test('without lists the host itself finds the patch of containerd, and Kubernetes has the pinned version', () => {
+test('without lists the host itself finds containerd and the CNI plugins, and Kubernetes has the pinned version', () => {
   expect(choosePackageVersions(offer(), { platform: bookworm, controlPlane: absent })).toEqual({
     kubernetes: versions.kubernetes.version,
-    cniPlugins: '1.9.1',
+    cniPlugins: '1',
     containerd: '2.3',
   })
 })

@@ -6,7 +6,7 @@ import type { Failure, Json } from '../engine/report/events.ts'
 import type { HostFacts } from '../engine/resource/host.ts'
 import type { Answer } from '../engine/resource/resource.ts'
 import { fetchPackages, newestPatch, type OfferedPackage, type PackageQuery, upstreamVersion } from './package-lists.ts'
-import type { AptOrigin, PackageVersions, Source } from './source.ts'
+import { type AptOrigin, cniSeries, type PackageVersions, type Source } from './source.ts'
 import { expiresWithin, type KeyUnreadable, matchesFingerprint, readKey } from './upstream-keys.ts'
 import { minorOf, versions } from './versions.ts'
 
@@ -197,32 +197,33 @@ export interface NewHost {
   readonly platform: Platform | undefined
   /** Kubernetes patch version of the control plane. */
   readonly controlPlane: Answer<string>
+  /** The lab's version of Kubernetes, whose minor the host gets. Default: that of a new lab. */
+  readonly kubernetes?: string
 }
 
 /**
- * Package versions for a host that has none yet: upstream's newest patches of the minors tested here, and for
- * Kubernetes the control plane's patch if there is one. If a list could not be read: the pinned version of Kubernetes,
- * which pkgs.k8s.io keeps, and any patch of containerd that the host finds.
+ * Package versions for a host that has none yet: upstream's newest patches of the lab's minors, and for
+ * Kubernetes the control plane's patch if there is one. If a list could not be read: the lab's version of Kubernetes,
+ * which pkgs.k8s.io keeps, and the CNI plugins and the patch of containerd that the host finds.
  */
-export function choosePackageVersions(lists: PackageLists, { platform, controlPlane }: NewHost): PackageVersions {
+export function choosePackageVersions(lists: PackageLists, host: NewHost): PackageVersions {
+  const { platform, controlPlane, kubernetes = versions.kubernetes.version } = host
   const architecture = architectureOf(platform ?? { arch: 'x86_64' })
-  const newest = (list: readonly OfferedPackage[] | undefined, names: readonly string[], tested: string) => {
+  const newest = (list: readonly OfferedPackage[] | undefined, names: readonly string[], minor: string) => {
     if (!list) return undefined
-    const query = { names, minor: minorOf(tested), architecture }
+    const query = { names, minor, architecture }
     return newestPatch(list, query) ?? packageUnavailableError(list, query)
   }
-  const { kubernetes, cniPlugins, containerd } = versions
+  const containerd = minorOf(versions.containerd.version)
   const kubernetesFor = (cluster: Answer<string>) => {
     if (cluster.is === 'present') return cluster.state
     if (cluster.is === 'unknown') return undefined
-    return newest(lists.kubernetes, ['kubeadm', 'kubelet', 'kubectl'], kubernetes.version) ?? kubernetes.version
+    return newest(lists.kubernetes, ['kubeadm', 'kubelet', 'kubectl'], minorOf(kubernetes)) ?? kubernetes
   }
   return {
     kubernetes: kubernetesFor(controlPlane),
-    cniPlugins: newest(lists.kubernetes, ['kubernetes-cni'], cniPlugins.version) ?? cniPlugins.version,
-    containerd:
-      newest(lists.docker(platform), ['containerd.io'], containerd.version) ??
-      (platform && minorOf(containerd.version)),
+    cniPlugins: newest(lists.kubernetes, ['kubernetes-cni'], cniSeries) ?? cniSeries,
+    containerd: newest(lists.docker(platform), ['containerd.io'], containerd) ?? (platform && containerd),
   }
 }
 

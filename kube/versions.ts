@@ -1,8 +1,8 @@
 /**
  * All versions that a new lab is built from, with the end of their support, and their compatibility.
  * Roles, the mirror and `up`'s end-of-life warning read only this file. The mirror builds exactly these. With `source:
- * upstream`, Kubernetes, containerd and the CNI plugins are the newest patches of these minors that upstream offers
- * (upstream.ts). An inventory may pin another version of Kubernetes.
+ * upstream`, Kubernetes and containerd are the newest patches of these minors, and the CNI plugins are those of
+ * Kubernetes' repository (upstream.ts). An inventory may pin another version of Kubernetes.
  */
 
 interface Supported {
@@ -20,18 +20,20 @@ interface Reviewed {
 }
 
 export const versions = {
-  kubernetes: { version: '1.36.8', supportEnds: '2027-06-28', dateFrom: 'kubernetes.io/releases' },
-  containerd: { version: '2.3.7', supportEnds: '2028-04-30', dateFrom: 'containerd.io/releases (LTS)' },
+  kubernetes: { version: '1.38.0', supportEnds: '2028-02-28', dateFrom: 'kubernetes.io/releases' },
+  containerd: { version: '2.3.9', supportEnds: '2028-04-30', dateFrom: 'containerd.io/releases (LTS)' },
   runc: {
-    version: '1.5.2',
-    supportEnds: '2027-04-30',
+    version: '1.6.1',
+    supportEnds: '2027-10-31',
     dateFrom: 'runc: RELEASES.md; severe vulnerabilities are fixed for half a year more',
   },
-  cniPlugins: { version: '1.9.1', reviewBy: '2027-04-30' },
-  flannel: { version: '0.28.10', reviewBy: '2027-04-30' },
-  etcd: { version: '3.6.8', supportEnds: '2027-06-28', dateFrom: 'ships with Kubernetes 1.36' },
-  coredns: { version: '1.14.2', supportEnds: '2027-06-28', dateFrom: 'ships with Kubernetes 1.36' },
-  pause: { version: '3.10.2', supportEnds: '2027-06-28', dateFrom: 'ships with Kubernetes 1.36' },
+  cniPlugins: { version: '1.10.0', reviewBy: '2027-08-31' },
+  flannel: { version: '0.29.0', reviewBy: '2027-08-31' },
+  etcd: { version: '3.7.3', supportEnds: '2028-02-28', dateFrom: 'ships with Kubernetes 1.38' },
+  coredns: { version: '1.15.0', supportEnds: '2028-02-28', dateFrom: 'ships with Kubernetes 1.38' },
+  pause: { version: '3.10.2', supportEnds: '2028-02-28', dateFrom: 'ships with Kubernetes 1.38' },
+  policyAgent: { version: '1.2.0', reviewBy: '2027-08-31' },
+  crictl: { version: '1.38.0', supportEnds: '2028-02-28', dateFrom: 'follows Kubernetes 1.38' },
   linux: { version: '7.2', reviewBy: '2027-04-30' },
   node: { version: '26.10.0', supportEnds: '2029-04-30', dateFrom: 'nodejs.org/releases (LTS)' },
   debian: { version: '12', supportEnds: '2028-06-30', dateFrom: 'debian.org/releases (LTS)' },
@@ -39,12 +41,12 @@ export const versions = {
 
 /** Combinations that upstream tests. Roles read only `containerdConfig`; a unit test checks the default versions. */
 export const compatibility = {
-  /** Kubernetes minor -> containerd minors. */
-  containerd: { '1.36': ['2.3', '2.2'], '1.35': ['2.2', '2.1', '1.7'] },
+  /** Kubernetes minor -> containerd minors. Its table has no row for 1.38 yet; it serves each minor with its LTS. */
+  containerd: { '1.38': ['2.3'], '1.37': ['2.4', '2.3'], '1.36': ['2.3', '2.2'] },
   /** containerd minor -> the configuration file's schema and the sandbox image it expects. */
   containerdConfig: { '2.3': { schema: 4 }, '2.2': { schema: 3 }, '2.1': { schema: 3 }, '1.7': { schema: 2 } },
   /** Kubernetes minor -> pause image that its kubeadm names. */
-  pause: { '1.36': '3.10.2', '1.35': '3.10.1' },
+  pause: { '1.38': '3.10.2', '1.37': '3.10.2', '1.36': '3.10.2' },
 } as const
 
 /**
@@ -57,26 +59,43 @@ export const hasAppArmorFault = (codename: string, containerd: string): boolean 
 /** `1.36.3` -> `1.36`. */
 export const minorOf = (version: string): string => version.split('.').slice(0, 2).join('.')
 
+/** `1.37.4` -> `1.36`. */
+export const previousMinorOf = (version: string): string => `1.${Number(version.split('.')[1]) - 1}`
+
 interface KubernetesMinor {
   /** The versions that its kubeadm uses by default. */
   readonly etcd: string
   readonly coredns: string
   /** With several etcd members, all must run this patch before the rolling upgrade (etcd's upgrade guide). */
   readonly etcdBefore?: string
-  /** Patches that the mirror can build. */
+  /** As on kubernetes.io/releases. */
+  readonly supportEnds: string
+  /** Patches that the mirror can build, oldest first. */
   readonly patches: readonly string[]
 }
 
 /** The minors that an inventory can pin, oldest first. */
 export const kubernetesMinors: Readonly<Record<string, KubernetesMinor>> = {
-  '1.36': { etcd: versions.etcd.version, coredns: versions.coredns.version, patches: ['1.36.3', '1.36.8'] },
-  '1.37': { etcd: '3.7.0', coredns: '1.14.6', etcdBefore: '3.6.17', patches: ['1.37.3'] },
+  '1.36': { etcd: '3.6.8', coredns: '1.14.2', supportEnds: '2027-06-28', patches: ['1.36.3', '1.36.8'] },
+  '1.37': {
+    etcd: '3.7.0',
+    coredns: '1.14.6',
+    etcdBefore: '3.6.17',
+    supportEnds: '2027-10-28',
+    patches: ['1.37.3', '1.37.4'],
+  },
+  '1.38': {
+    etcd: versions.etcd.version,
+    coredns: versions.coredns.version,
+    supportEnds: versions.kubernetes.supportEnds,
+    patches: ['1.38.0'],
+  },
 }
 
 export const mirroredPatches: readonly string[] = Object.values(kubernetesMinors).flatMap(({ patches }) => patches)
 
 /** The etcd and CoreDNS versions for a Kubernetes version. An unknown minor gets the defaults. */
-export const componentVersionsOf = (kubernetes: string): Omit<KubernetesMinor, 'patches'> =>
+export const componentVersionsOf = (kubernetes: string): Pick<KubernetesMinor, 'etcd' | 'coredns' | 'etcdBefore'> =>
   kubernetesMinors[minorOf(kubernetes)] ?? { etcd: versions.etcd.version, coredns: versions.coredns.version }
 
 export const etcdImage = (version: string): string => `registry.k8s.io/etcd:${version}-0`
@@ -98,21 +117,23 @@ export const images = {
   coredns: corednsImage(versions.coredns.version),
   pause: `registry.k8s.io/pause:${versions.pause.version}`,
   flannel: `ghcr.io/flannel-io/flannel:v${versions.flannel.version}`,
-  flannelCniPlugin: 'ghcr.io/flannel-io/flannel-cni-plugin:v1.9.1-flannel3',
+  flannelCniPlugin: 'ghcr.io/flannel-io/flannel-cni-plugin:v1.10.0-flannel1',
 } as const
 
-/** Pinned apart from the mirror's, because the manifest depends on the tools in the official image. */
-export const upstreamFlannel = '0.28.5'
-
-export const flannelOf = (source: 'mirror' | 'upstream', mirrored: string = versions.flannel.version): string =>
-  source === 'mirror' ? mirrored : upstreamFlannel
+/**
+ * The Flannel of a lab that has recorded this one. Later official images of 0.28 lack the `cp` that the manifest needs,
+ * so labs of that time pull 0.28.5.
+ */
+export const flannelOf = (source: 'mirror' | 'upstream', recorded: string = versions.flannel.version): string =>
+  source === 'upstream' && minorOf(recorded) === '0.28' ? '0.28.5' : recorded
 
 export const imagesOf = (
   source: 'mirror' | 'upstream',
-  mirroredFlannel: string = versions.flannel.version,
+  flannel: string = versions.flannel.version,
 ): Readonly<Record<keyof typeof images, string>> => ({
   ...images,
-  flannel: `ghcr.io/flannel-io/flannel:v${flannelOf(source, mirroredFlannel)}`,
+  flannel: `ghcr.io/flannel-io/flannel:v${flannelOf(source, flannel)}`,
+  ...(minorOf(flannel) === '0.28' && { flannelCniPlugin: 'ghcr.io/flannel-io/flannel-cni-plugin:v1.9.1-flannel3' }),
 })
 
 /**
@@ -121,7 +142,7 @@ export const imagesOf = (
  */
 export const officialImages: Readonly<Record<string, string>> = {
   ingress: 'docker.io/library/traefik:v3.7.23',
-  metrics: 'registry.k8s.io/metrics-server/metrics-server:v0.8.1',
+  metrics: 'registry.k8s.io/metrics-server/metrics-server:v0.9.2',
   'load-balancers/controller': 'quay.io/metallb/controller:v0.16.2',
   'load-balancers/speaker': 'quay.io/metallb/speaker:v0.16.2',
   'flux/source-controller': 'ghcr.io/fluxcd/source-controller:v1.9.6',
@@ -139,33 +160,41 @@ interface LabProducts {
   readonly source: 'mirror' | 'upstream'
   /** Undefined for an inventory without a cluster. */
   readonly kubernetes: string | undefined
+  /** Of its first nodes. */
+  readonly containerd: string
 }
 
 type OtherProduct = 'containerd' | 'runc' | 'node' | 'debian'
 
-/** etcd, CoreDNS and pause come with Kubernetes, and upstream's runc with containerd. */
-const otherProducts = ({ provider, source, kubernetes }: LabProducts): readonly OtherProduct[] => [
-  ...(kubernetes ? (['containerd'] as const) : []),
-  ...(kubernetes && source === 'mirror' ? (['runc', 'node'] as const) : []),
-  ...(provider === 'local' || provider === 'docker' ? (['debian'] as const) : []),
-]
+/** etcd, CoreDNS and pause come with Kubernetes. runc comes with containerd, so only the current one is known. */
+function otherProducts({ provider, source, kubernetes, containerd }: LabProducts): readonly OtherProduct[] {
+  const isMirrored = kubernetes !== undefined && source === 'mirror'
+  return [
+    ...(kubernetes ? (['containerd'] as const) : []),
+    ...(isMirrored && containerd === versions.containerd.version ? (['runc'] as const) : []),
+    ...(isMirrored ? (['node'] as const) : []),
+    ...(provider === 'local' || provider === 'docker' ? (['debian'] as const) : []),
+  ]
+}
 
 /** Warns from 60 days before a product's support ends: one line for Kubernetes, one for the lab's other products. */
 export function endOfLifeWarnings(now: Date, lab: LabProducts): readonly string[] {
-  const daysLeft = ({ supportEnds }: Supported): number => (Date.parse(supportEnds) + day - now.getTime()) / day
-  const isNearEndOfLife = (product: Supported): boolean => daysLeft(product) <= warningDays
-  const describeEnd = (product: Supported): string =>
+  type Dated = Pick<Supported, 'supportEnds'>
+  const daysLeft = ({ supportEnds }: Dated): number => (Date.parse(supportEnds) + day - now.getTime()) / day
+  const isNearEndOfLife = (product: Dated): boolean => daysLeft(product) <= warningDays
+  const describeEnd = (product: Dated): string =>
     `${daysLeft(product) <= 0 ? 'ended' : 'ends'} on ${product.supportEnds}`
   const warnings: string[] = []
-  const minor = minorOf(versions.kubernetes.version)
-  if (lab.kubernetes && minorOf(lab.kubernetes) === minor && isNearEndOfLife(versions.kubernetes)) {
-    const later = mirroredPatches.find(patch => minorOf(patch) !== minor)
+  const minor = minorOf(lab.kubernetes ?? '')
+  const own = kubernetesMinors[minor]
+  if (own && isNearEndOfLife(own)) {
+    const later = mirroredPatches.findLast(patch => previousMinorOf(patch) === minor)
     const next = later ? `To upgrade it, set vars: { kubernetes: { version: ${later} } } and run up.` : updateAdvice
-    warnings.push(`Support for Kubernetes ${minor} ${describeEnd(versions.kubernetes)}. The lab keeps working. ${next}`)
+    warnings.push(`Support for Kubernetes ${minor} ${describeEnd(own)}. The lab keeps working. ${next}`)
   }
   const others = otherProducts(lab)
     .filter(name => isNearEndOfLife(versions[name]))
-    .map(name => `for ${name} ${versions[name].version} ${describeEnd(versions[name])}`)
+    .map(name => `for ${name} ${minorOf(versions[name].version)} ${describeEnd(versions[name])}`)
   if (others.length > 0) warnings.push(`Support ${others.join(', ')}. The lab keeps working. ${updateAdvice}`)
   return warnings
 }

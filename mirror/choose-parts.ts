@@ -4,7 +4,7 @@ import { apt } from './apt.ts'
 import { type PartSet, unrecordedSets } from './earlier-parts.ts'
 import { kubernetesPrograms } from './go-modules.ts'
 import { stepsForVersion } from './kubernetes-versions.ts'
-import { registry } from './registry.ts'
+import { registry, withUpgradeSteps } from './registry.ts'
 import { existingPart, type MirrorStep, replaceSteps } from './step.ts'
 import { everyStep } from './steps.ts'
 
@@ -51,6 +51,8 @@ const findCompiledKubernetes = (version: string): readonly [string, string][] =>
 
 /** Turns steps for the default versions into those of a choice. */
 export const applyChoice = ({ versions, parts }: Choice, steps: readonly MirrorStep[]): readonly MirrorStep[] =>
-  replaceSteps(stepsForVersion(versions.kubernetes, steps), ({ name }) =>
-    parts[name] === undefined ? undefined : existingPart(name, parts[name]),
+  withUpgradeSteps(
+    replaceSteps(stepsForVersion(versions.kubernetes, steps), ({ name }) =>
+      parts[name] === undefined ? undefined : existingPart(name, parts[name]),
+    ),
   )

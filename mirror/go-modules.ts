@@ -4,10 +4,6 @@ import { goStep } from './go-step.ts'
 import { releaseOf } from './releases/catalog.ts'
 import type { MirrorStep } from './step.ts'
 
-/** The default version is in the folder without a suffix. */
-const folderFor = (name: 'etcd' | 'coredns', version: string): string =>
-  version === versions[name].version ? name : `${name}-${version}`
-
 /** Programs for packages and images. */
 export function kubernetesProgramsOf(version: string): MirrorStep {
   const [major, minor] = version.split('.')
@@ -36,15 +32,17 @@ export function kubernetesProgramsOf(version: string): MirrorStep {
   })
 }
 
-export const etcdProgramsOf = (version: string): MirrorStep =>
+/** These versions of etcd are built in Kubernetes' module, so that gRPC and etcd's client are compiled already. */
+const kubernetesOfEtcd: Readonly<Record<string, string>> = { '3.6.8': '1.36.8', '3.7.3': '1.38.0' }
+
+export const etcdProgramsOf = (version: string, name: string = 'etcd'): MirrorStep =>
   goStep({
-    name: folderFor('etcd', version),
+    name,
     release: releaseOf('etcd', version),
     summary: `etcd ${version} from its Go modules`,
-    // Built in Kubernetes' module, so that gRPC and etcd's client are already in Go's build cache.
-    ...(version === versions.etcd.version
-      ? { folder: `kubernetes-${versions.kubernetes.version}`, coldSeconds: 8 }
-      : { coldSeconds: 36 }),
+    ...(kubernetesOfEtcd[version]
+      ? { folder: `kubernetes-${kubernetesOfEtcd[version]}`, coldSeconds: 8 }
+      : { folder: `etcd-${version}`, coldSeconds: 36 }),
     programs: [
       { name: 'etcd', package: 'go.etcd.io/etcd/server/v3' },
       { name: 'etcdctl', package: 'go.etcd.io/etcd/etcdctl/v3' },
@@ -52,9 +50,10 @@ export const etcdProgramsOf = (version: string): MirrorStep =>
     ],
   })
 
-export const corednsProgramOf = (version: string): MirrorStep =>
+export const corednsProgramOf = (version: string, name: string = 'coredns'): MirrorStep =>
   goStep({
-    name: folderFor('coredns', version),
+    name,
+    folder: version === versions.coredns.version ? 'coredns' : `coredns-${version}`,
     release: releaseOf('coredns', version),
     summary: `CoreDNS ${version} with the plugins of a cluster's DNS`,
     coldSeconds: 14,
@@ -130,13 +129,11 @@ export const flannelProgram = goStep({
   cgo: { tags: ['netgo', 'osusergo'], debianPackages: ['gcc', 'libc6-dev'] },
 })
 
-export const criToolsVersion = '1.36.0'
-
 export const crictlProgram = goStep({
   name: 'cri-tools',
-  release: releaseOf('crictl', criToolsVersion),
-  summary: `crictl ${criToolsVersion} from its Go module`,
+  release: releaseOf('crictl', versions.crictl.version),
+  summary: `crictl ${versions.crictl.version} from its Go module`,
   coldSeconds: 30,
   programs: [{ name: 'crictl', package: 'sigs.k8s.io/cri-tools/cmd/crictl' }],
-  linkerVariables: [`sigs.k8s.io/cri-tools/pkg/version.Version=v${criToolsVersion}`],
+  linkerVariables: [`sigs.k8s.io/cri-tools/pkg/version.Version=v${versions.crictl.version}`],
 })

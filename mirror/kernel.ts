@@ -5,16 +5,12 @@ import { join } from 'node:path'
 import { versions } from '../kube/versions.ts'
 import { chooseSource, sourceInputs, unpackSource } from './kernel-source.ts'
 import type { MirrorStep, StepWork } from './step.ts'
-import { pathOfPart } from './step-key.ts'
 
 const labConfig = new URL('./kernel/lab.config', import.meta.url)
 const omittedConfig = new URL('./kernel/omitted.config', import.meta.url)
 const precompiledHeaders = new URL('./kernel/pch/', import.meta.url)
 /** Number of objects in a build with lab.config, for progress only. */
 const expectedObjectCount = 1320
-
-/** 0.6.0 stored its kernel under the key of the earlier one, which loses writes. Only the content tells them apart. */
-const [sharedKey, keyOfFixedKernel] = ['a3894177224d539e', '231065cc72c78c8b']
 
 const inspected = new Map<string, boolean>()
 
@@ -28,6 +24,10 @@ export function hasTlbShootdown(folder: string): boolean {
   inspected.set(identity, hasPatch)
   return hasPatch
 }
+
+/** Whether the kernel in this folder can label connections, as the policy agent does. */
+export const hasConntrackLabels = (folder: string): boolean =>
+  readFileSync(join(folder, 'config'), 'utf8').includes('CONFIG_NF_CONNTRACK_LABELS=y')
 
 /**
  * User Mode Linux from Debian's own source package. Debian's ready-made kernels cannot run a cluster: bookworm's uses
@@ -45,8 +45,6 @@ export const kernel: MirrorStep = {
   ],
   needsPlainPath: true,
   needsRestart: true,
-  findIdenticalBuild: (key, cacheFolder) =>
-    key === keyOfFixedKernel && hasTlbShootdown(pathOfPart(cacheFolder, `kernel/${sharedKey}`)) ? sharedKey : undefined,
   coldSeconds: 385,
   chooseSource: work => chooseSource(work),
   inputs: async cacheFolder => {

@@ -1,6 +1,23 @@
 import { join } from 'node:path'
-import { images, kubernetesImages, versions } from '../kube/versions.ts'
-import { corednsProgram, etcdPrograms, flannelCniProgram, flannelProgram, kubernetesPrograms } from './go-modules.ts'
+import {
+  componentVersionsOf,
+  corednsImage,
+  etcdImage,
+  images,
+  kubernetesImages,
+  kubernetesMinors,
+  previousMinorOf,
+  versions,
+} from '../kube/versions.ts'
+import {
+  corednsProgram,
+  corednsProgramOf,
+  etcdPrograms,
+  etcdProgramsOf,
+  flannelCniProgram,
+  flannelProgram,
+  kubernetesPrograms,
+} from './go-modules.ts'
 import { imagePrograms, pauseProgram, registryProgram } from './image-programs.ts'
 import { type Image, type LayerContent, packLayer } from './images/image.ts'
 import { pushImage, withRegistry } from './images/temporary-registry.ts'
@@ -11,26 +28,57 @@ interface ExtraImage {
   imageFrom(folder: string): Image
 }
 
+/**
+ * What an upgrade to this version pulls besides its own images: the previous CoreDNS, whose pods a drain moves before
+ * kubeadm replaces them, and etcd's interim patch.
+ */
+function upgradeImagesOf(kubernetes: string): readonly ExtraImage[] {
+  const coredns = kubernetesMinors[previousMinorOf(kubernetes)]?.coredns
+  const { etcdBefore } = componentVersionsOf(kubernetes)
+  const extra: ExtraImage[] = []
+  if (coredns)
+    extra.push({
+      step: corednsProgramOf(coredns, `coredns-${coredns}`),
+      imageFrom: folder => corednsImageFrom(corednsImage(coredns), folder),
+    })
+  if (etcdBefore)
+    extra.push({
+      step: etcdProgramsOf(etcdBefore, `etcd-${etcdBefore}`),
+      imageFrom: folder => etcdImageFrom(etcdImage(etcdBefore), folder),
+    })
+  return extra
+}
+
 /** Store of a docker-registry (its `rootdirectory`) with all images of a cluster under their upstream names. */
-export const registryFor = (kubernetes: string, extra: readonly ExtraImage[] = []): MirrorStep => ({
-  name: 'registry',
-  summary: `${Object.keys(images).length + extra.length} images in a registry, under their upstream names`,
-  needs: [
-    ...[kubernetesPrograms, etcdPrograms, corednsProgram, flannelProgram, flannelCniProgram],
-    ...[pauseProgram, imagePrograms, registryProgram],
-    ...extra.map(({ step }) => step),
-  ],
-  debianPackages: [],
-  coldSeconds: 8,
-  inputs: async () => ['revision 1', JSON.stringify({ ...images, ...kubernetesImages(kubernetes) })],
-  build: work =>
-    pushImages(work, [
-      ...imagesFrom(work, kubernetes),
-      ...extra.map(({ step, imageFrom }) => imageFrom(work.outputOf(step))),
-    ]),
-})
+export function registryFor(kubernetes: string): MirrorStep {
+  const extra = upgradeImagesOf(kubernetes)
+  return {
+    name: 'registry',
+    summary: `${Object.keys(images).length + extra.length} images in a registry, under their upstream names`,
+    needs: [
+      ...[kubernetesPrograms, etcdPrograms, corednsProgram, flannelProgram, flannelCniProgram],
+      ...[pauseProgram, imagePrograms, registryProgram],
+      ...extra.map(({ step }) => step),
+    ],
+    debianPackages: [],
+    coldSeconds: 8,
+    inputs: async () => ['revision 1', JSON.stringify({ ...images, ...kubernetesImages(kubernetes) })],
+    build: work =>
+      pushImages(work, [
+        ...imagesFrom(work, kubernetes),
+        ...extra.map(({ step, imageFrom }) => imageFrom(work.outputOf(step))),
+      ]),
+  }
+}
 
 export const registry = registryFor(versions.kubernetes.version)
+
+/** Only the steps of `upgradeImagesOf` have a version in their name. */
+const isUpgradeStep = ({ name }: MirrorStep): boolean => /^go-(coredns|etcd)-/.test(name)
+
+/** Gives a list exactly the upgrade steps that its registry is built from. An existing registry needs none. */
+export const withUpgradeSteps = (steps: readonly MirrorStep[]): readonly MirrorStep[] =>
+  steps.filter(step => !isUpgradeStep(step)).flatMap(step => [...step.needs.filter(isUpgradeStep), step])
 
 /** Adds images to the store in `work.out`. */
 async function pushImages(work: StepWork, all: readonly Image[]): Promise<void> {
@@ -49,8 +97,8 @@ async function pushImages(work: StepWork, all: readonly Image[]): Promise<void> 
 const imagesFrom = (work: StepWork, kubernetes: string): readonly Image[] => [
   programImage(images.pause, { '/pause': join(work.outputOf(pauseProgram), 'pause') }),
   ...kubernetesImagesFrom(work, kubernetes),
-  etcdImageFrom(images.etcd, work.outputOf(etcdPrograms)),
-  corednsImageFrom(images.coredns, work.outputOf(corednsProgram)),
+  etcdImageFrom(etcdImage(componentVersionsOf(kubernetes).etcd), work.outputOf(etcdPrograms)),
+  corednsImageFrom(corednsImage(componentVersionsOf(kubernetes).coredns), work.outputOf(corednsProgram)),
   programImage(images.flannel, { '/opt/bin/flanneld': join(work.outputOf(flannelProgram), 'flanneld') }, [
     netfilter(work),
   ]),
@@ -76,10 +124,10 @@ function kubernetesImagesFrom(work: StepWork, version: string): readonly Image[]
   ]
 }
 
-export const etcdImageFrom = (reference: string, folder: string): Image =>
+const etcdImageFrom = (reference: string, folder: string): Image =>
   programImage(reference, inPath(folder, 'etcd', 'etcdctl', 'etcdutl'))
 
-export const corednsImageFrom = (reference: string, folder: string): Image =>
+const corednsImageFrom = (reference: string, folder: string): Image =>
   programImage(reference, { '/coredns': join(folder, 'coredns') })
 
 /** An image whose entry point is the first of `files`. */

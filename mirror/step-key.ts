@@ -12,8 +12,7 @@ export async function keyOf(step: MirrorStep, cacheFolder: string): Promise<stri
   if (step.part) return basename(step.part)
   const needs = await Promise.all(step.needs.map(async need => `${need.name}=${await keyOf(need, cacheFolder)}`))
   const refreshed = step.fromDebian ? readJson<string>(refreshFile(cacheFolder)) : undefined
-  const key = hashOf([step.name, ...(await step.inputs(cacheFolder)), ...needs, ...(refreshed ? [refreshed] : [])])
-  return step.findIdenticalBuild?.(key, cacheFolder) ?? key
+  return hashOf([step.name, ...(await step.inputs(cacheFolder)), ...needs, ...(refreshed ? [refreshed] : [])])
 }
 
 /** Names one build of a step: `kernel/5270220720227ef5`. */

@@ -30,8 +30,6 @@ export interface MirrorStep {
   readonly needsRestart?: boolean
   /** Set by `existingPart`. */
   readonly part?: string
-  /** Returns the key of a build in this cache that is proven to have the content of `key`. */
-  findIdenticalBuild?(key: string, cacheFolder: string): string | undefined
   /** Build time with an empty cache on 2 cores. Used to estimate the time left, and to start long steps first. */
   readonly coldSeconds: number
   /**

@@ -1,7 +1,9 @@
 import { readFile } from 'node:fs/promises'
 import { expect, test } from 'vitest'
 import { useEmptyFolder } from '../engine/testing/scratch.ts'
+import { currentVersions } from '../kube/lab-versions.ts'
 import { mirroredPatches, versions } from '../kube/versions.ts'
+import { applyChoice } from './choose-parts.ts'
 import { stepsForVersion } from './kubernetes-versions.ts'
 import { type MirrorStep, replaceSteps } from './step.ts'
 import { partOf } from './step-key.ts'
@@ -27,6 +29,10 @@ test.each([
   ['runc', 'github.com/opencontainers/runc', versions.runc.version],
   ['cni-plugins', 'github.com/containernetworking/plugins', versions.cniPlugins.version],
   ['flannel', 'github.com/flannel-io/flannel', versions.flannel.version],
+  ['cri-tools', 'sigs.k8s.io/cri-tools', versions.crictl.version],
+  ['../../images/policies', 'sigs.k8s.io/kube-network-policies', versions.policyAgent.version],
+  ['kubernetes-1.36.8', 'go.etcd.io/etcd/server/v3', '3.6.8'],
+  ['coredns-1.14.2', 'github.com/coredns/coredns', '1.14.2'],
   ['etcd-3.6.17', 'go.etcd.io/etcd/server/v3', '3.6.17'],
   ['etcd-3.7.0', 'go.etcd.io/etcd/server/v3', '3.7.0'],
   ['coredns-1.14.6', 'github.com/coredns/coredns', '1.14.6'],
@@ -42,15 +48,16 @@ async function listRebuilt(steps: readonly MirrorStep[]): Promise<readonly strin
   return (await partsOf(steps)).filter(part => !current.includes(part)).map(part => part.replace(/\/.*/, ''))
 }
 
-test('another version of Kubernetes changes only the parts that contain it', async () => {
-  const patch = mirroredPatches.find(one => one !== versions.kubernetes.version) ?? ''
-  expect(await listRebuilt(stepsForVersion(patch, mirrorSteps))).toEqual([
-    'go-kubernetes',
-    'apt',
-    'host-image-lab',
-    'registry',
-  ])
-  expect(await listRebuilt(stepsForVersion('1.37.3', mirrorSteps))).toContain('go-etcd-3-7-0')
+test('another version of Kubernetes changes only the parts that contain it, and has what its upgrade pulls', async () => {
+  const versioned = ['go-coredns', 'go-etcd', 'go-kubernetes', 'apt', 'host-image-lab']
+  expect(await listRebuilt(stepsForVersion('1.36.8', mirrorSteps))).toEqual([...versioned, 'registry'])
+  const upgrade = ['go-coredns-1-14-2', 'go-etcd-3-6-17']
+  expect(await listRebuilt(stepsForVersion('1.37.4', mirrorSteps))).toEqual([...versioned, ...upgrade, 'registry'])
+})
+
+test('a lab that has its registry builds nothing for an upgrade that is over', () => {
+  const choice = { versions: { ...currentVersions, kubernetes: '1.37.3' }, parts: { registry: 'registry/earlier' } }
+  expect(applyChoice(choice, mirrorSteps).map(({ name }) => name)).not.toContain('go-coredns-1-14-2')
 })
 
 test('so does another runc', async () => {
@@ -62,8 +69,9 @@ test('so does another runc', async () => {
 
 test.each(['volumes', 'metrics'])('the image %s has the versions that Kubernetes is compiled with', async name => {
   const readVersions = async (path: string) => {
-    const [required = ''] = (await readFile(new URL(path, import.meta.url), 'utf8')).split(/^exclude/m)
-    return new Map([...required.matchAll(/^\t(\S+) (v\S+)/gm)].map(([, module, version]) => [module, version]))
+    const text = await readFile(new URL(path, import.meta.url), 'utf8')
+    // A replacement follows its requirement, and so takes its place.
+    return new Map([...text.matchAll(/^\t(\S+) (?:=> \S+ )?(v\S+)/gm)].map(([, module, version]) => [module, version]))
   }
   const compiled = await readVersions(`./go/${defaultModule}/go.mod`)
   const different = [...(await readVersions(`../images/${name}/go.mod`))].filter(

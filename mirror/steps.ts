@@ -10,11 +10,11 @@ import { imagePrograms, pauseProgram, registryProgram } from './image-programs.t
 import { kernel } from './kernel.ts'
 import { stepsForVersion } from './kubernetes-versions.ts'
 import { qemuKernel } from './qemu-kernel.ts'
-import { registry } from './registry.ts'
+import { registry, withUpgradeSteps } from './registry.ts'
 import type { MirrorStep } from './step.ts'
 
 /** All steps for a lab of Debian 12; each after those that it needs. */
-export const mirrorSteps: readonly MirrorStep[] = [
+export const mirrorSteps: readonly MirrorStep[] = withUpgradeSteps([
   kernel,
   ...[go.cniPluginPrograms, go.containerdPrograms, go.corednsProgram, go.etcdPrograms, go.flannelCniProgram],
   ...[go.flannelProgram, go.kubernetesPrograms, go.runcProgram],
@@ -26,7 +26,7 @@ export const mirrorSteps: readonly MirrorStep[] = [
   hostImages.bookworm.lab,
   registry,
   haproxySteps.bookworm,
-]
+])
 
 /** What a first `up` builds. A later one does not add crictl, so `andamio mirror` must not leave it out. */
 export const firstLabSteps: readonly MirrorStep[] = [...mirrorSteps, go.crictlProgram]

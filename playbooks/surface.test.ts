@@ -6,6 +6,7 @@ import { describe, expect, test } from 'vitest'
 import type { Change, Event, Failure, HostCount, Loss } from '../engine/report/events.ts'
 import type { System, Use } from '../kube/systems/system.ts'
 import { upstreamVars } from '../kube/upstream.ts'
+import { minorOf, versions } from '../kube/versions.ts'
 import { systemsByKey as systems } from '../lab/inventory/lab-systems.ts'
 import * as vocabulary from '../lab/program/vocabulary.ts'
 import { fixtureOf, listReleasesWith } from '../lab/testing/releases.ts'
@@ -64,7 +65,12 @@ describe.each(listReleasesWith('surface.json'))('release %s', release => {
     expect(missing(recorded.words, words)).toEqual([])
     expect(missing(recorded.resources, Object.keys(vocabulary.resources))).toEqual([])
     expect(vocabulary.roles).toMatchObject(recorded.roles)
-    expect(upstreamVars).toMatchObject(recorded.upstream)
+    // All minors of Kubernetes have the same key, and it is read from the folder of the default one.
+    const kubernetesKeyUrl = String(recorded.upstream.kubernetesKeyUrl).replace(
+      /1\.\d+/,
+      minorOf(versions.kubernetes.version),
+    )
+    expect(upstreamVars).toMatchObject({ ...recorded.upstream, kubernetesKeyUrl })
   })
 
   test('every recorded error code still has its explanation', () => {

@@ -8,7 +8,6 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { areDownloadsOff } from '../engine/connection/downloads-setting.ts'
 import { minorOf, officialImages, versions } from '../kube/versions.ts'
-import { criToolsVersion } from '../mirror/go-modules.ts'
 import { nameOf, pinsFile, readPins, releaseOf } from '../mirror/releases/catalog.ts'
 import { locateRelease } from '../mirror/releases/locate.ts'
 
@@ -44,7 +43,7 @@ const at = (path: string): string => fileURLToPath(new URL(`../${path}`, import.
 const isProgram = (name: string): name is Program => Object.hasOwn(programs, name)
 const isVersion = (text: string): boolean => /^\d+\.\d+\.\d+$/.test(text)
 const isLater = (one: string, other: string): boolean => one.localeCompare(other, 'en', { numeric: true }) > 0
-const versionOf = (name: Program): string => (name === 'crictl' ? criToolsVersion : versions[name].version)
+const versionOf = (name: Program): string => versions[name].version
 const edit = (file: string, change: (text: string) => string): void =>
   writeFileSync(file, change(readFileSync(file, 'utf8')))
 
@@ -137,9 +136,7 @@ function shareLibraries(from: string, to: string): void {
 
 function writeVersion(name: Program, version: string): void {
   const previous = versionOf(name)
-  if (name === 'crictl')
-    edit(at('mirror/go-modules.ts'), text => text.replace(/(?<=criToolsVersion = ')[^']+/, version))
-  else edit(at('kube/versions.ts'), text => text.replace(new RegExp(`(?<=${name}: {\\s+version: ')[^']+`), version))
+  edit(at('kube/versions.ts'), text => text.replace(new RegExp(`(?<=${name}: {\\s+version: ')[^']+`), version))
   if (name === 'kubernetes')
     edit(at('kube/versions.ts'), text => text.replace(`'${previous}']`, `'${previous}', '${version}']`))
   edit(at('providers/local/pristine-lab.json'), text => text.replaceAll(`"${previous}-1`, `"${version}-1`))

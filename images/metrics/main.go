@@ -34,7 +34,7 @@ func run(wanted *options.Options) error {
 	if err != nil {
 		return err
 	}
-	// The module describes its objects for Kubernetes 1.33. With the libraries of the lab's version, which are built here
+	// The module describes its objects for Kubernetes 1.36. With the libraries of the lab's version, which are built here
 	// anyway and get corrections, the server would refuse to start; only `kubectl explain` uses the description.
 	config.Apiserver.SkipOpenAPIInstallation = true
 	metrics, err := config.Complete()

@@ -113,7 +113,7 @@ export class Namespace {
     // Earlier load may have added replicas, which stay for five minutes.
     await until(run, `the autoscaler of ${app} to be below maxReplicas`, 600, async () => {
       const { spec, status } = await this.get<HorizontalPodAutoscaler>(run, 'HorizontalPodAutoscaler', app)
-      before = status.desiredReplicas
+      before = status.desiredReplicas ?? 0
       return before > 0 && before < spec.maxReplicas ? true : `${before} of ${spec.maxReplicas} replicas desired`
     })
     // Fast hosts need more requests to be busy, so the rate doubles until there is a new pod. On slow ones, requests

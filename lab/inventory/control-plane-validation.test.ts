@@ -121,7 +121,7 @@ test.each([
   ['1.37.9', 'upstream', true, []],
   ['1.37.9', 'mirror', true, ['the mirror cannot build 1.37.9']],
   ['1.37', 'upstream', true, ['1.37 is not a complete version']],
-  ['1.38.0', 'upstream', true, ['Kubernetes 1.38 is not supported']],
+  ['1.39.0', 'upstream', true, ['Kubernetes 1.39 is not supported']],
   ['1.37.3', 'mirror', false, ['this playbook cannot upgrade a lab']],
 ] as const)('the version %s from %s, with the survey: %s', (version, source, surveys, expected) => {
   const messages: string[] = []

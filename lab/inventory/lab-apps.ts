@@ -14,6 +14,7 @@ import { labObjects } from '../../roles/manifests/role.ts'
 import type { App } from '../apps/read/app.ts'
 import { validateTests } from '../apps/read/test-forms.ts'
 import { systems } from './lab-systems.ts'
+import { recordedView } from './recorded-view.ts'
 import * as roles from './roles.ts'
 import { ingress } from './systems.ts'
 
@@ -51,7 +52,7 @@ export async function loadApps(
 ): Promise<readonly App[]> {
   if (!lab.apps || (playbook.ignoresApps && !appliesManifests(playbook.steps))) return []
   const { readApps } = await import('../apps/read/app.ts')
-  const kubernetesVersion = desiredVersion(inventoryView(lab, ''))
+  const kubernetesVersion = desiredVersion(recordedView(lab))
   gatewayApi ??= inventoryView(lab, sharedTarget).varsOf(ingress).gatewayApi
   const [storage = ''] = lab.groups.get('storage') ?? []
   const exportPath = inventoryView(lab, storage).varsOf(roles.nfsServer).path

@@ -7,6 +7,7 @@ import { inventoryVarsOf, inventoryView, type Role, resolveVars } from '../../en
 import { counted } from '../../engine/report/text.ts'
 import { controlPlaneGroup } from '../../kube/api/cluster.ts'
 import { surveyFact } from '../../kube/control-plane/survey.ts'
+import { softwareOf } from '../../kube/lab-versions.ts'
 import { maxNodesIn, podNetworkOf } from '../../kube/nodes/pod-network.ts'
 import { desiredVersion } from '../../kube/source.ts'
 import { type AnySystem, systemsFact, type UsedSystem, usedSystems } from '../../kube/systems/system.ts'
@@ -19,6 +20,7 @@ import { validateApps } from './lab-apps.ts'
 import { validatePorts } from './lab-ports.ts'
 import { systems } from './lab-systems.ts'
 import { validateNetworks } from './network-validation.ts'
+import { recordedView } from './recorded-view.ts'
 import * as roles from './roles.ts'
 
 /**
@@ -190,8 +192,10 @@ function validateStorage(lab: LabHosts, refuse: ReportInventoryProblem, storageS
 /** End-of-life warnings for the software that this lab runs. */
 export function supportWarnings(lab: LabHosts): readonly string[] {
   const hasCluster = (lab.groups.get(controlPlaneGroup) ?? []).length > 0
-  const kubernetes = hasCluster ? desiredVersion(inventoryView(lab, '')) : undefined
-  return endOfLifeWarnings(new Date(), { provider: lab.provider, source: lab.source, kubernetes })
+  const view = recordedView(lab)
+  const kubernetes = hasCluster ? desiredVersion(view) : undefined
+  const { containerd } = softwareOf(view).createdWith
+  return endOfLifeWarnings(new Date(), { provider: lab.provider, source: lab.source, kubernetes, containerd })
 }
 
 /** All checks of an inventory beyond its schema. */

@@ -10,8 +10,8 @@ import { findPart, listKeptParts } from '../../mirror/lab-links.ts'
 import { type LabParts, partsFile, readLabParts, writeLabParts } from '../../mirror/lab-parts.ts'
 
 /**
- * The lab's record in today's form. Static hosts exist before their lab does, so only local hosts, a mirror or a
- * registry show a lab without a record. Throws `parts-damaged`.
+ * The lab's record in today's form. Static hosts exist before their lab does, so only local hosts, a mirror, a
+ * registry or a kubeconfig show a lab without a record. Throws `parts-damaged`.
  */
 export function readOrInferParts(
   cache: string,
@@ -28,7 +28,8 @@ export function readOrInferParts(
   const parts = [...Object.entries(set.parts), ...kernels].filter(([, part]) => findPart(cache, stateFolder, part))
   const usesMirror = served !== undefined || kept.some(part => dirname(part) === 'apt')
   const hasRegistry = existsSync(join(stateFolder, 'registry.json'))
-  if (!hasRegistry && !isLocal && !usesMirror) return undefined
+  const hasCluster = existsSync(join(stateFolder, 'kubeconfig'))
+  if (!hasRegistry && !isLocal && !usesMirror && !hasCluster) return undefined
   return {
     versions: set.versions,
     createdWith: unrecordedSets[0].versions,

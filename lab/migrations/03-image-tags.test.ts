@@ -8,6 +8,7 @@ import { writeFiles } from '../../engine/testing/files.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { buildContext, matchesTag } from '../../kube/images/context.ts'
 import { withParents } from '../../kube/images/context-files.ts'
+import { currentVersions } from '../../kube/lab-versions.ts'
 import { readBuildLog, recordBuild, updateBuildLog } from '../../kube/registry/builds.ts'
 import { systemsFact } from '../../kube/systems/system.ts'
 import type { LabParts } from '../../mirror/lab-parts.ts'
@@ -122,7 +123,13 @@ test('an update gives it a new image for good', async () => {
 test('an update names the image as long as the lab has the earlier one', async () => {
   async function planUpdate(): Promise<readonly string[]> {
     const run = start(true)
-    const parts = { source: 'upstream', parts: {}, images: {}, officialImages: {} } as LabParts
+    const parts = {
+      source: 'upstream',
+      versions: currentVersions,
+      parts: {},
+      images: {},
+      officialImages: {},
+    } as LabParts
     vi.spyOn(partsOfRun(run), 'stored', 'get').mockReturnValue(parts)
     partsOfRun(run).isUpdate = true
     await confirmUpdate(run, parts)

@@ -23,6 +23,7 @@ const probesUpTo060 = ['85177da6b7b08ca1', '73280b9229f554da']
 const probesUpTo070 = [...probesUpTo060, '8cb86875c532fb1b', 'e5abc69121071043']
 const probesUpTo090 = [...probesUpTo070, 'a15803e01a4d5bfb', '9862d44b0e43593f']
 const provisionersUpTo090 = ['b68d5df39e1018f8', '4024289da92ff136', '3e51512f5da79a1f', '3a06b7b8f0d46b64']
+const policyAgentsUpTo0100 = ['97b9e2f308af5991', '6be35362af806e14', '801b683ea1c26b13', '23d8e67556ca3f17']
 
 const runsImage = ({ images }: LabParts, run: Run, system: string, tags: readonly string[]): boolean =>
   Object.values(images).some(({ tag }) => tags.includes(tag)) && hasSystem(run, system)
@@ -49,6 +50,9 @@ const defects: readonly Defect[] = [
   (parts, run) =>
     runsImage(parts, run, 'volumes', provisionersUpTo090) &&
     'The provisioner creates volumes that only root and user 10001 can write to.',
+  (parts, run) =>
+    runsImage(parts, run, 'policies', policyAgentsUpTo0100) &&
+    'The policy agent drops new connections while it updates its rules.',
   ({ source, versions }, { lab }) =>
     source === 'mirror' &&
     versions.flannel === '0.28.4' &&

@@ -5,9 +5,10 @@ import { aptGet, throwIfAptFailed } from '../../engine/resources/apt-get.ts'
 import { installPackages } from '../../engine/resources/apt-packages.ts'
 import { type Download, fetchAndRun } from '../../engine/resources/fetch.ts'
 import { sh } from '../../engine/shell/sh.ts'
-import { releasedRevision, type VersionsByPackage } from '../../kube/source.ts'
+import { cniSeries, releasedRevision, type VersionsByPackage } from '../../kube/source.ts'
 import { architectureOf } from '../../kube/upstream.ts'
 import { loadHostEnvironment } from '../../kube/upstream-access.ts'
+import { versions } from '../../kube/versions.ts'
 import { conffilesOf, type DebPackage, stanza } from '../apt/package.ts'
 import { kubernetesPackages } from '../packages/kubernetes.ts'
 import { releaseOf } from './catalog.ts'
@@ -35,6 +36,9 @@ const urlOf = (name: string, version: string, architecture: string): string =>
     ? releaseOf(archives[name].product, version).url.replace('amd64', architecture)
     : `https://dl.k8s.io/release/v${version}/bin/linux/${architecture}/${name}`
 
+/** Without the repository's list, only the series of the CNI plugins is known. */
+const exactVersion = (version: string): string => (version === cniSeries ? versions.cniPlugins.version : version)
+
 /** Reads the SHA-256 that the makers publish for a package's programs. Throws an error whose message is the reason. */
 export async function locatePrograms(
   name: string,
@@ -42,7 +46,7 @@ export async function locatePrograms(
   architecture: string,
   signal: AbortSignal,
 ): Promise<Download> {
-  const url = urlOf(name, version, architecture)
+  const url = urlOf(name, exactVersion(version), architecture)
   const release = { product: name, version, url, format: 'program', checksumUrl: `${url}.sha256` } as const
   return { url, sha256: (await locateRelease(release, undefined, signal)).checksum }
 }
@@ -52,16 +56,16 @@ const folder = '/var/cache/andamio/released'
 /** Throws `checksum-mismatch` before anything is installed. */
 export async function installReleased(
   on: HostWriter,
-  versions: VersionsByPackage,
+  wanted: VersionsByPackage,
   locate: (name: string, version: string, architecture: string) => Promise<Download>,
 ): Promise<void> {
   const architecture = architectureOf(on.facts)
   await installPackages(on, ['ca-certificates', 'curl', 'iptables'])
   const files: string[] = []
   for (const debian of [...(await kubernetesPackages('', '', [])), criTools]) {
-    const version = versions[debian.name]
+    const version = wanted[debian.name]
     if (version === undefined) continue
-    const script = packScript({ ...debian, version: `${version}-${releasedRevision}` }, architecture)
+    const script = packScript({ ...debian, version: `${exactVersion(version)}-${releasedRevision}` }, architecture)
     const download = await locate(debian.name, version, architecture)
     files.push(await fetchAndRun(on, download, folder, script, loadHostEnvironment))
   }

@@ -35,13 +35,13 @@ test('the plan is complete before the source is known', () => {
 })
 
 test('installs the patch that was selected for a host from upstream; another patch of the minor stays', () => {
-  const facts = { 'packages of cp': { kubernetes: '1.36.8', cniPlugins: '1.9.1', containerd: '2.3.6' } }
+  const facts = { 'packages of cp': { kubernetes: '1.38.3', cniPlugins: '1.9.1', containerd: '2.3.6' } }
   const view = viewOf({ host: 'cp', facts })
   const resources = kubernetes.resources({ version: '' }, { ...view, lab: { ...view.lab, source: 'upstream' } })
   const id = 'apt-packages kubeadm kubelet kubectl kubernetes-cni'
-  expect(changesOnEmptyHost(resources, id)).toMatchObject({ kubeadm: '1.36.8', 'kubernetes-cni': '1.9.1' })
+  expect(changesOnEmptyHost(resources, id)).toMatchObject({ kubeadm: '1.38.3', 'kubernetes-cni': '1.9.1' })
   const installed = (version: string) => ({ version, held: true, status: 'installed' })
-  const older = Object.fromEntries(['kubeadm', 'kubelet', 'kubectl'].map(name => [name, installed('1.36.3-1.1')]))
+  const older = Object.fromEntries(['kubeadm', 'kubelet', 'kubectl'].map(name => [name, installed('1.38.1-1.1')]))
   const is = present({ ...older, 'kubernetes-cni': installed('1.9.0-1.1') })
   expect(resources[0]?.diff(is, { change: () => false })).toEqual([])
 })

@@ -58,7 +58,7 @@ test('estimates the time to build, and suggests something faster', () => {
   const lab = labWith({ cp: {} })
   const all = mirrorStepsOf(lab)
   const message = describeBuildTime(lab, all, 2)
-  expect(message).toMatch(/^16 parts of the mirror must be built first\. This takes 1\d to [34]\d min with 2 CPUs, /)
+  expect(message).toMatch(/^17 parts of the mirror must be built first\. This takes 1\d to [34]\d min with 2 CPUs, /)
   expect(message).toMatch(
     /Quicker: .*up.* --source upstream builds only kernel and host-image \(\d to \d\d min\) and takes/,
   )

@@ -56,6 +56,7 @@ import { folderOf } from '../../../mirror/step-key.ts'
 import { everyStep, mirrorSteps } from '../../../mirror/steps.ts'
 import { allImages, buildsInLab, imagesForLab, listBundledImages, withRecordedTag } from '../../../roles/images/role.ts'
 import { servesGatewayApi } from '../../../systems/ingress/system.ts'
+import { refuseAgentOnOldKernel } from '../../migrations/07-old-kernel.ts'
 import { chooseBuild, keepBuiltFallbacks, listAddOnDownloads, provideAddOns } from './add-ons.ts'
 import { chooseHypervisor, withLabKernel } from './hypervisor.ts'
 import { imageCacheOf, partsOfRun, recordParts, useParts } from './parts.ts'
@@ -80,6 +81,7 @@ export function mirror(): Step {
 async function provideMirror(run: Run, title: string): Promise<void> {
   await keepBuiltFallbacks(run)
   const plan = await planMirror(run)
+  refuseAgentOnOldKernel(run, plan.record, plan.steps)
   useParts(run, plan.record)
   if (plan.steps.length === 0) {
     await confirmUpdate(run, plan.record)

@@ -3,11 +3,11 @@
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
-import { currentVersions, imageId } from '../../../kube/lab-versions.ts'
+import { currentVersions, imageId, type LabVersions } from '../../../kube/lab-versions.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { pinnedVersion } from '../../../kube/source.ts'
 import { selectedApp } from '../../../kube/systems/system.ts'
-import { mirroredPatches } from '../../../kube/versions.ts'
+import { minorOf, mirroredPatches } from '../../../kube/versions.ts'
 import { readPublishedSets } from '../../../mirror/archive/published.ts'
 import { stepsToBuild } from '../../../mirror/build-mirror.ts'
 import { applyChoice, chooseParts } from '../../../mirror/choose-parts.ts'
@@ -85,12 +85,20 @@ async function planFrom(
     record: {
       release: thisRelease,
       source: run.lab.source,
-      versions: choice.versions,
+      versions: findKeptUpstreamVersions(run, choice.versions.kubernetes) ?? choice.versions,
       createdWith: stored?.createdWith ?? choice.versions,
       parts: Object.fromEntries([...others, ...used]),
       ...chosenImages,
     },
   }
+}
+
+/** A lab of upstream has no parts that would keep its versions. They change with an update or an upgrade. */
+function findKeptUpstreamVersions(run: Run, kubernetes: string): LabVersions | undefined {
+  const { stored, isUpdate } = partsOfRun(run)
+  const staysUpstream = stored?.source === 'upstream' && run.lab.source === 'upstream'
+  const keepsMinor = staysUpstream && !isUpdate && minorOf(stored.versions.kubernetes) === minorOf(kubernetes)
+  return keepsMinor ? { ...stored.versions, kubernetes } : undefined
 }
 
 const isForOneApp = (run: Run): boolean => selectedApp(run.view(sharedTarget)) !== undefined

@@ -142,11 +142,11 @@ describe('a lab of a release that recorded no parts', () => {
   test.each([
     ['of 0.5.0', true],
     [fixedKernel, false],
-  ])('an update replaces the kernel "%s" and restarts the host: %s', async (kernel, isReplaced) => {
+  ])('the kernel "%s" has a defect: %s; an update replaces it, with a restart', async (kernel, isFaulty) => {
     writeReleasedLab(kernel)
-    expect((await up()).text.includes('kernel')).toBe(isReplaced)
+    expect((await up()).text.includes('kernel')).toBe(isFaulty)
     const { changed, text } = await up({ before: [update], check: true, host: { is: 'running' } as Found })
-    expect([changed.includes('kernel'), text.includes('restarts cp')]).toEqual([isReplaced, isReplaced])
+    expect([changed.includes('kernel'), text.includes('restarts cp')]).toEqual([true, true])
     expect(changed).not.toContain('go-kubernetes')
   })
 
@@ -242,6 +242,21 @@ describe('a lab of a release that recorded no parts', () => {
     })
   })
 
+  test('gets its first policy agent only with a kernel that can label connections', async () => {
+    const vars = { policies: { installed: true } }
+    const lab = { ...labWith(), vars, hosts: labWith().hosts.map(host => ({ ...host, vars })) }
+    const scene = { lab, known: { [systemsFact]: systems }, check: true }
+    writeReleasedLab()
+    await up()
+    const config = join(pathOfPart(cacheFolder(), oldKernel), 'config')
+    write(config, '# CONFIG_NF_CONNTRACK_LABELS is not set\n')
+    expect((await up(scene)).failure).toMatchObject({ next: expect.stringContaining('--update') })
+    expect((await up({ ...scene, before: [update] })).failure).toBeUndefined()
+    const images = { 'policies linux/amd64': { tag: '801b683ea1c26b13' } }
+    write(partsFile(state()), JSON.stringify({ ...record(), images }))
+    expect(await up(scene)).toMatchObject({ failure: undefined, text: expect.stringContaining('policy agent drops') })
+  })
+
   test('keeps a kernel that its hosts have booted, and lends it to a restored lab', async () => {
     writeReleasedLab()
     const boot = stepOf(run => recordParts(run, { hasBooted: true }))
@@ -297,6 +312,25 @@ test('a version that all nodes have stays, even if an app fails afterwards', asy
   expect((await up(upgrade)).exit).not.toBe(0)
   expect(await up()).toMatchObject({ exit: 0, kubelet: '1.37.3-*', changed: [], probe: '85177da6b7b08ca1' })
   expect(record()?.parts.kernel).toBe(oldKernel)
+})
+
+describe('a lab of upstream', () => {
+  const lab: LabHosts = { ...labWith(), provider: 'ec2', source: 'upstream' }
+  const versions = { kubernetes: '1.36.6', containerd: '2.3.7', cniPlugins: '1.9.1', flannel: '0.28.10' }
+
+  test('keeps its minor of Kubernetes without a pin, and its Flannel until an update', async () => {
+    const software = { versions, createdWith: versions, images: {}, officialImages: {} }
+    write(partsFile(state()), JSON.stringify({ ...software, release: '0.10.0', source: 'upstream', parts: {} }))
+    expect((await up({ lab })).kubelet).toMatchObject({ what: 'newest 1.36 that is offered' })
+    expect(record()?.versions).toEqual(versions)
+    expect((await up({ lab, before: [update] })).text).toContain('the pods of flannel')
+    expect(record()?.versions).toEqual({ ...currentVersions, kubernetes: '1.36.6' })
+  })
+
+  test('is not taken for a new one if it has a kubeconfig and no record', async () => {
+    write(join(state(), 'kubeconfig'), '')
+    expect((await up({ lab })).kubelet).toMatchObject({ what: 'newest 1.36 that is offered' })
+  })
 })
 
 test('a damaged record is reported, and does not stop a command that builds nothing', async () => {

@@ -12,6 +12,7 @@ import { present, unknown } from '../../../engine/resource/resource.ts'
 import { fingerprints } from '../../../engine/resources/openpgp.ts'
 import { needs, suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
+import { softwareFact, softwareOf } from '../../../kube/lab-versions.ts'
 import { sourceOf } from '../../../kube/source.ts'
 import { imagesOf } from '../../../kube/versions.ts'
 import { eventsOf } from '../../testing/events-of.ts'
@@ -55,10 +56,10 @@ async function copyOfUpstream(
   const key = gpg('--export', '--armor')
   execFileSync('gpgconf', ['--homedir', folder, '--kill', 'all'])
   const one = (name: string, version: string) => `Package: ${name}\nVersion: ${version}\nArchitecture: amd64\n`
-  const programs = ['kubeadm', 'kubelet', 'kubectl'].flatMap(name => [one(name, '1.36.3-1.1'), one(name, '1.36.6-1.1')])
+  const programs = ['kubeadm', 'kubelet', 'kubectl'].flatMap(name => [one(name, '1.38.3-1.1'), one(name, '1.38.6-1.1')])
   const files: Record<string, string> = {
-    '/core:/stable:/v1.36/deb/Release.key': key,
-    '/core:/stable:/v1.36/deb/Packages': [...programs, one('kubernetes-cni', '1.9.1-1.1')].join('\n'),
+    '/core:/stable:/v1.38/deb/Release.key': key,
+    '/core:/stable:/v1.38/deb/Packages': [...programs, one('kubernetes-cni', '1.9.1-1.1')].join('\n'),
     '/linux/debian/gpg': key,
   }
   const server = createServer(({ url = '' }, answer) => {
@@ -69,7 +70,7 @@ async function copyOfUpstream(
   const [fingerprint = ''] = fingerprints(key)
   const variables = {
     kubernetesUrl: url,
-    kubernetesKeyUrl: `${url}/core:/stable:/v1.36/deb/Release.key`,
+    kubernetesKeyUrl: `${url}/core:/stable:/v1.38/deb/Release.key`,
     dockerUrl: url,
     dockerKeyUrl: `${url}/linux/debian/gpg`,
     kubernetesFingerprint: fingerprint,
@@ -92,10 +93,10 @@ it('the check names the patches that upstream offers for hosts that do not exist
   const changes = eventsOf(stdout).flatMap(event => (event.type === 'resource.end' ? event.changes : []))
   const after = (attribute: string) => changes.find(change => change.attribute === attribute)?.after
   expect(exit, stderr).toBe(2)
-  expect(after('kubelet')).toBe('1.36.6')
+  expect(after('kubelet')).toBe('1.38.6')
   const [, flannel] = /"Kubernetes .*? and Flannel ([\d.]+)"/.exec(stdout) ?? []
   expect(`ghcr.io/flannel-io/flannel:v${flannel}`).toBe(imagesOf('upstream').flannel)
-  expect(after('registry.k8s.io/kube-apiserver:v1.36.6')).toBe('pulled')
+  expect(after('registry.k8s.io/kube-apiserver:v1.38.6')).toBe('pulled')
   expect(after('containerd.io')).toEqual({ late: 'newest 2.3 that is offered' })
 })
 
@@ -110,11 +111,13 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
     readonly isOffline?: boolean
     /** The Ubuntu release of the hosts. */
     readonly codename?: string
+    /** The lab has recorded this version of Kubernetes, and its nodes have it. */
+    readonly earlier?: string
   }
   const packages = {
-    kubeadm: '1.36.3',
-    kubelet: '1.36.3',
-    kubectl: '1.36.3',
+    kubeadm: '1.38.3',
+    kubelet: '1.38.3',
+    kubectl: '1.38.3',
     'kubernetes-cni': '1.9.1',
     'containerd.io': '2.3.6',
   }
@@ -137,6 +140,7 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
     isStopped,
     isOffline,
     codename,
+    earlier,
   }: Trial) {
     const { server, key, variables } = await copyOfUpstream(validity)
     const asked = new Set<string>()
@@ -147,6 +151,7 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
       await mkdir(join(folder, host))
       for (const [name, text] of Object.entries({ status, 'docker.asc': key, 'kubernetes.asc': key }))
         await writeFile(join(folder, host, name), text)
+      if (earlier) runOn(host, `sed -i s/1.38.3/${earlier}/ status`)
     }
     runOn('worker', damage)
     const events: Event[] = []
@@ -160,6 +165,8 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
       stateFolder: folder,
       emit: event => events.push(event as Event),
     })
+    const software = softwareOf(run.view('cp'))
+    if (earlier) run.facts.set(softwareFact, { ...software, versions: { ...software.versions, kubernetes: earlier } })
     const reach = run.reach()
     vi.spyOn(run, 'reach').mockReturnValue({
       ...reach,
@@ -178,6 +185,7 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
   it.each<[string, Trial]>([
     ['nothing', {}],
     ['nothing', { isStopped: true }],
+    ['nothing', { earlier: '1.36.6' }],
     ['keys', { validity: '29d' }],
     ['keys and lists', { checksAll: true }],
     ['keys and lists', { damage: 'rm docker.asc' }],

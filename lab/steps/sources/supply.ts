@@ -10,6 +10,7 @@ import { cacheFolder } from '../../../engine/state/folders.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { etcdGroup } from '../../../kube/control-plane/etcd.ts'
 import { loadedImagesFact, readLoaded } from '../../../kube/images/loaded.ts'
+import { softwareOf } from '../../../kube/lab-versions.ts'
 import { upstreamVersion } from '../../../kube/package-lists.ts'
 import {
   existingRegistryIdentity,
@@ -82,6 +83,7 @@ async function provideUpstream(run: Run): Promise<void> {
   const { check, traits } = run.options
   const view = run.view(sharedTarget)
   const origins = originsFrom(run.lab.vars.upstream)
+  const { kubernetes } = softwareOf(view).versions
   const controlPlanes = view.lab.hostsOf(controlPlaneGroup)
   const others = ['cluster', etcdGroup].flatMap(view.lab.hostsOf).filter(host => run.hosts.takesPart(host))
   const nodeNames = [...new Set([...controlPlanes, ...others])]
@@ -91,7 +93,7 @@ async function provideUpstream(run: Run): Promise<void> {
   ])
   // A plan says nothing about a host that is stopped or does not answer.
   const considered = nodes.filter(({ is }) => !check || is !== 'unknown')
-  const installed = findInstalledSource(considered, origins, pinnedVersion(view))
+  const installed = findInstalledSource(considered, origins, pinnedVersion(view), kubernetes)
   const needsNothing = installed !== undefined || (nodes.length > 0 && considered.length === 0)
   let packageLists: PackageLists = { kubernetes: undefined, docker: () => undefined, unread: [] }
   if (needsNothing && !traits?.checksAll)
@@ -104,10 +106,10 @@ async function provideUpstream(run: Run): Promise<void> {
     packageLists = await fetchPackageLists(origins, known, run.signal, desiredVersion(view))
   }
   run.facts.set(packageListsFact, packageLists)
-  const controlPlane = controlPlaneVersion(nodes.slice(0, controlPlanes.length), check)
+  const controlPlane = controlPlaneVersion(nodes.slice(0, controlPlanes.length), kubernetes, check)
   const faulty: string[] = []
   for (const [host, platform] of platforms) {
-    const chosen = choosePackageVersions(packageLists, { platform, controlPlane })
+    const chosen = choosePackageVersions(packageLists, { platform, controlPlane, kubernetes })
     run.facts.set(packagesFact(host), chosen)
     const node = nodes[nodeNames.indexOf(host)]
     const containerd = node && (findKeptContainerd(node) ?? chosen.containerd)
@@ -139,12 +141,12 @@ async function platformOf(run: Run, host: string): Promise<Platform | undefined>
   return session?.facts.catch(() => undefined)
 }
 
-/** Kubernetes patch version of the control plane, if its minor version is the one tested here. */
-function controlPlaneVersion(nodes: readonly Answer<Installed>[], isCheck: boolean): Answer<string> {
+/** Kubernetes patch version of the control plane, if it is of the same minor as the lab's. */
+function controlPlaneVersion(nodes: readonly Answer<Installed>[], recorded: string, isCheck: boolean): Answer<string> {
   const version = nodes
     .flatMap(node => (node.is === 'present' ? (node.state.packages.kubeadm ?? node.state.packages.kubelet ?? []) : []))
     .map(found => upstreamVersion(found.version))
-    .find(found => minorOf(found) === minorOf(versions.kubernetes.version))
+    .find(found => minorOf(found) === minorOf(recorded))
   if (version !== undefined) return present(version)
   // A run that changes hosts continues without the version: no node joins then, and any patch release may join later.
   return (isCheck && nodes.find(node => node.is === 'unknown')) || absent

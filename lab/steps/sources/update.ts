@@ -13,6 +13,7 @@ import { imageId } from '../../../kube/lab-versions.ts'
 import { podDataLosses } from '../../../kube/manifest/losses.ts'
 import { systemImages } from '../../../kube/systems/images.ts'
 import { systemsOf } from '../../../kube/systems/system.ts'
+import { flannelOf } from '../../../kube/versions.ts'
 import type { LabParts } from '../../../mirror/lab-parts.ts'
 import { kernelSteps } from '../../../mirror/steps.ts'
 import { platformOf } from '../../../roles/images/role.ts'
@@ -49,7 +50,7 @@ const tagsOf = ({ images }: LabParts): Record<string, string> =>
 /** Names the workloads that get another image. */
 function listReplacedPods({ lab }: Run, before: LabParts, after: LabParts): readonly string[] {
   const imagesOf = (parts: LabParts): Record<string, string> => ({
-    ...(parts.source === 'mirror' && !lab.manualCluster && { flannel: parts.versions.flannel }),
+    ...(!lab.manualCluster && { flannel: flannelOf(parts.source, parts.versions.flannel) }),
     ...tagsOf(parts),
     ...parts.officialImages,
   })

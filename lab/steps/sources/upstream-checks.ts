@@ -21,7 +21,7 @@ import { architectureIn } from '../../../kube/images/platform.ts'
 import { upstreamVersion } from '../../../kube/package-lists.ts'
 import { RegistryError } from '../../../kube/registry/client.ts'
 import { AddressRefused, inspectImage, type PullSettings } from '../../../kube/registry/inspect.ts'
-import { desiredVersion, pinnedVersion, type Source } from '../../../kube/source.ts'
+import { clusterImages, desiredVersion, pinnedVersion, type Source } from '../../../kube/source.ts'
 import { containersIn, keyFor, systemImages } from '../../../kube/systems/images.ts'
 import { systemsOf } from '../../../kube/systems/system.ts'
 import {
@@ -42,7 +42,6 @@ import {
   componentVersionsOf,
   corednsImage,
   etcdImage,
-  imagesOf,
   kubernetesImages,
   officialImages,
 } from '../../../kube/versions.ts'
@@ -81,6 +80,7 @@ export async function listUpstreamChecks(
   const { kubernetes: newest, cniPlugins } = choosePackageVersions(offer, {
     platform: platforms[0],
     controlPlane: absent,
+    kubernetes: desiredVersion(view),
   })
   const version = pinnedVersion(view) ?? (typeof newest === 'string' ? newest : desiredVersion(view))
   const pulled = [...listImages(view, version, !run.options.traits?.buildsLab)].filter(
@@ -104,7 +104,7 @@ export async function listUpstreamChecks(
       id: 'upstream-packages',
       title: `Packages for ${architecture}`,
       isNeeded: createsNode,
-      look: async () => checkPackages(offer, platforms, pinnedVersion(view)),
+      look: async () => checkPackages(offer, platforms, view),
     },
     ...pulled.map(([name, { isCertain, platform }]) => ({
       id: `upstream-image-${name}`,
@@ -147,6 +147,7 @@ const releases = [
   { id: 'debian', codename: 'trixie', pattern: /trixie|debian-?13/ },
   { id: 'ubuntu', codename: 'jammy', pattern: /jammy|(^|ubuntu-?)22\.?04/ },
   { id: 'ubuntu', codename: 'noble', pattern: /noble|(^|ubuntu-?)24\.?04/ },
+  { id: 'ubuntu', codename: 'resolute', pattern: /resolute|(^|ubuntu-?)26\.?04/ },
 ]
 
 /** The release that the provider will give a host, if the inventory shows it. */
@@ -186,9 +187,14 @@ export function checkKey(vendor: Vendor, source: Pick<Source, Vendor>, now: Date
   return `${fingerprint}, valid until ${date}`
 }
 
-function checkPackages(offer: PackageLists, platforms: readonly Platform[], pinned: string | undefined): string {
+function checkPackages(offer: PackageLists, platforms: readonly Platform[], view: RoleView): string {
+  const pinned = pinnedVersion(view)
   const found = (platforms.length > 0 ? platforms : [undefined]).flatMap(platform => {
-    const { kubernetes, cniPlugins, containerd } = choosePackageVersions(offer, { platform, controlPlane: absent })
+    const { kubernetes, cniPlugins, containerd } = choosePackageVersions(offer, {
+      platform,
+      controlPlane: absent,
+      kubernetes: desiredVersion(view),
+    })
     const kubeadm = pinned ? findPinned(offer, pinned, architectureOf(platform ?? { arch: 'x86_64' })) : kubernetes
     return Object.entries({ kubeadm, 'kubernetes-cni': cniPlugins, 'containerd.io': containerd })
   })
@@ -218,7 +224,7 @@ interface Pull {
 function listImages(view: RoleView, version: string, withApps: boolean): ReadonlyMap<string, Pull> {
   const { etcd, coredns } = componentVersionsOf(version)
   const cluster = {
-    ...imagesOf('upstream'),
+    ...clusterImages(view),
     ...kubernetesImages(version),
     etcd: etcdImage(etcd),
     coredns: corednsImage(coredns),

@@ -221,9 +221,9 @@ test('what only this machine cannot reach is a warning, one for each server', as
 })
 
 test('the images are checked in the patch that the lab will get', async () => {
-  const list = listOf('1.36.99', 'kubeadm', 'kubelet', 'kubectl') + listOf('1.9.1', 'kubernetes-cni')
+  const list = listOf('1.38.99', 'kubeadm', 'kubelet', 'kubectl') + listOf('1.9.1', 'kubernetes-cni')
   const { text } = await run('doctor', { faults: { '.gz': 404, 'deb/Packages': list } })
-  expect(text).toContain('ok registry.k8s.io/kube-apiserver:v1.36.99')
+  expect(text).toContain('ok registry.k8s.io/kube-apiserver:v1.38.99')
   expect(text).not.toContain(images.apiServer)
 })
 
@@ -244,7 +244,7 @@ test('a built lab is not checked', async () => {
 
 test.each<[string, string, Trial]>([
   ['upstream-key-unreadable', 'login page', { faults: { '.key': '<html>Welcome to the campus</html>' } }],
-  ['package-not-offered', 'kubeadm 1.36.99', { vars: { kubernetes: { version: '1.36.99' } } }],
+  ['package-not-offered', 'kubeadm 1.38.99', { vars: { kubernetes: { version: '1.38.99' } } }],
   ['image-platform', 'helm cannot be built for arm64', { vars: { helm: { installed: true } } }],
   ['builder-unfit', 'Ubuntu 22.04', { box: 'jammy', env: { PATH: folder } }],
 ])('stops with %s: %s', async (code, words, trial) => {

@@ -3,7 +3,7 @@ import pRetry from 'p-retry'
 import { expect } from 'vitest'
 import { stringify } from 'yaml'
 import { cacheFolder } from '../../../engine/state/folders.ts'
-import { componentVersionsOf, images } from '../../../kube/versions.ts'
+import { componentVersionsOf, corednsImage } from '../../../kube/versions.ts'
 import { buildMirror } from '../../../mirror/build-mirror.ts'
 import { stepsForVersion } from '../../../mirror/kubernetes-versions.ts'
 import { mirrorSteps } from '../../../mirror/steps.ts'
@@ -11,7 +11,7 @@ import { smallHosts, type TestLab } from '../lab.ts'
 import { figure, say } from '../log.ts'
 import { changedIds } from '../run-playbook.ts'
 
-export const [first, patch, minor] = ['1.36.3', '1.36.8', '1.37.3']
+export const [first, patch, minor] = ['1.36.3', '1.36.8', '1.37.4']
 export const workers = ['worker1', 'worker2']
 
 const nodePort = 30999
@@ -26,7 +26,7 @@ const named = (apiVersion: string, kind: string, rest: object) => ({
 /** CoreDNS's health endpoint is a web server that every node can pull. */
 const container = {
   name: 'web',
-  image: images.coredns,
+  image: corednsImage(componentVersionsOf(first).coredns),
   args: ['-conf', '/etc/web/Corefile'],
   volumeMounts: [{ name: 'config', mountPath: '/etc/web' }],
   readinessProbe: { httpGet: { path: '/health', port: 8080 }, periodSeconds: 3, timeoutSeconds: 10 },

@@ -1,8 +1,8 @@
 import { join } from 'node:path'
 import { sh } from '../../../engine/shell/sh.ts'
-import { upstreamFlannel, versions } from '../../../kube/versions.ts'
+import { versions } from '../../../kube/versions.ts'
 import { buildPackage } from '../../../mirror/apt/package.ts'
-import { crictlProgram, criToolsVersion } from '../../../mirror/go-modules.ts'
+import { crictlProgram } from '../../../mirror/go-modules.ts'
 import type { MirrorStep } from '../../../mirror/step.ts'
 import { runLocalScript } from '../../../providers/local/command.ts'
 
@@ -19,7 +19,7 @@ export interface Published {
  * - docker/containerd-packaging at 2161c61, debian/control: Provides, Conflicts and Replaces, which the mirror's
  * package   has, too. Docker adds the distribution to the version, and one release may have several revisions;
  * - kubernetes/release at f618b2a, cmd/krel/templates/latest: since 1.32, kubeadm has no dependencies. pkgs.k8s.io
- * keeps   every patch, and published 1.36.2 as -2.1.
+ * keeps   every patch, and published 1.36.2 as -2.1. The patches after 1.38.0 are made up, so that the newest is not the pinned one.
  */
 export const published = {
   docker: [
@@ -35,7 +35,7 @@ export const published = {
     ...['kubeadm', 'kubelet', 'kubectl'].map(name => ({
       name,
       fields: [],
-      versions: ['1.36.0-1.1', '1.36.1-1.1', '1.36.2-2.1', '1.36.3-1.1', '1.36.5-1.1', '1.36.6-1.1'],
+      versions: ['1.38.0-1.1', '1.38.1-2.1', '1.38.2-1.1'],
     })),
     { name: 'kubernetes-cni', versions: ['1.9.1-1.1'], fields: [] },
   ],
@@ -53,7 +53,11 @@ export const criToolsPackage: MirrorStep = {
     const content = { file: join(work.outputOf(crictlProgram), 'crictl') }
     const about = { section: 'admin', homepage: 'https://kubernetes.io', summary: 'crictl', depends: [] }
     const files = [{ path: '/usr/bin/crictl', mode: '0755', content }] as const
-    await buildPackage(work, { name: 'cri-tools', version: `${criToolsVersion}-1.1`, ...about, files }, work.out)
+    await buildPackage(
+      work,
+      { name: 'cri-tools', version: `${versions.crictl.version}-1.1`, ...about, files },
+      work.out,
+    )
   },
 }
 
@@ -78,7 +82,7 @@ done`
 }
 
 /**
- * Gives the images of the mirror's Kubernetes and Flannel the tags of other versions, in a store of their own with the same blobs.
+ * Gives the images of the mirror's Kubernetes the tags of another version, in a store of their own with the same blobs.
  */
 export async function retag(store: string, folder: string, from: string, to: string): Promise<void> {
   const below = join('docker', 'registry', 'v2')
@@ -86,8 +90,6 @@ export async function retag(store: string, folder: string, from: string, to: str
 mkdir -p ${join(folder, below)}
 cp -a ${join(store, below, 'repositories')} ${join(folder, below)}/
 cp -Rs --remove-destination ${join(store, below, 'blobs')} ${join(folder, below)}/
-for tags in ${join(folder, below, 'repositories')}/kube-*/_manifests/tags; do cp -a "$tags/"v${from} "$tags/"v${to}; done
-cd ${join(folder, below, 'repositories')}/flannel-io/flannel/_manifests/tags
-cp -aT v${versions.flannel.version} v${upstreamFlannel}`
+for tags in ${join(folder, below, 'repositories')}/kube-*/_manifests/tags; do cp -a "$tags/"v${from} "$tags/"v${to}; done`
   await runLocalScript(`tagging images as ${to}`, script, { timeoutSeconds: 60 })
 }

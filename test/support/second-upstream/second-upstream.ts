@@ -54,7 +54,7 @@ export interface Place {
 }
 
 /** The newest version of Kubernetes that it has. */
-export const newestKubernetes = '1.36.6'
+export const newestKubernetes = '1.38.2'
 
 /**
  * A copy of upstream's package repositories and registries in a lab's namespace. It has the publishers' versions
