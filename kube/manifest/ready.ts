@@ -165,6 +165,10 @@ class Rollout {
     this.#objects = objects
   }
 
+  get #isOfSystem(): boolean {
+    return this.#objects.some(({ bundle }) => bundle.numbered)
+  }
+
   get #lab() {
     return { asked: { inventory: this.#wait.catalog.inventory } }
   }
@@ -180,6 +184,7 @@ class Rollout {
       stderr: problem.stderr ?? [],
       next: addSentence(problem.next, 'If it only needs more time, run the command again.'),
     }
+    // This wait got only the rest of the limit.
     const message = error.failure.message.replace(/\d+/, `${this.#wait.limitSeconds}`)
     return new AndamioError({ ...error.failure, message, place: declared.place, ...known })
   }
@@ -187,61 +192,57 @@ class Rollout {
   async poll(): Promise<ConditionResult> {
     const all = await readAll(this.#on, this.#objects)
     const unready = all.filter(({ status }) => !status.ready)
-    const isOfSystem = this.#objects.some(({ bundle }) => bundle.numbered)
-    if (unready.length === 0 && (isOfSystem || this.#problems.length === 0)) return true
+    if (unready.length === 0 && (this.#isOfSystem || this.#problems.length === 0)) return true
     this.#unready = unready[0]?.declared
     this.#checkRejections(unready)
     const failed = unready.filter(({ status }) => status.failed)
     const examined = [...new Set([...failed, ...unready])].slice(0, maxExamined)
-    const more = unready.length > examined.length ? [`and ${unready.length - examined.length} more`] : []
-    const describe = ({ declared, status }: Found, details: readonly string[] = []) =>
-      `${declared.id}: ${[status.why, ...details].join('; ')}`
-    if (failed.length === 0 && performance.now() < this.#examineFrom)
-      return [...examined.map(found => describe(found)), ...more].join(' | ')
-
-    await this.#wait.unblock?.(this.#on)
-    const hosts = isOfSystem ? noNodes : this.#on
-    const found = all.filter(one => one.live && (one.status.ready || examined.includes(one)))
-    const lab = await snapshotCluster(this.#on, hosts, { lab: this.#lab, catalog: this.#wait.catalog }, found)
-    const reasons = examined.map(async one => {
-      const workload = lab.workloads.find(({ declared }) => declared === one.declared)
-      return describe(one, workload ? await this.#attend(workload, one.status, lab.now) : [])
-    })
-    const waiting = [...(await Promise.all(reasons)), ...more]
-    // The ports and the history cost the nodes some work, and only a failure needs them.
-    const snapshot = narrow(lab, appOf(this.#objects[0] as Declared))
-    const isFailing = failed.length > 0 || lab.workloads.some(({ failure }) => failure)
-    this.#problems = []
-    for (const seen of isFailing ? await this.#wait.watch.follow(hosts, [snapshot]) : [])
-      await this.#judge(seen, isOfSystem)
-    if (waiting.length > 0) return waiting.join(' | ')
+    const isDue = failed.length > 0 || performance.now() >= this.#examineFrom
+    const snapshot = isDue ? await this.#examine([...examined, ...all.filter(({ status }) => status.ready)]) : undefined
+    const reasons = await Promise.all(examined.map(found => this.#attend(found, snapshot)))
+    if (unready.length > examined.length) reasons.push(`and ${unready.length - examined.length} more`)
+    if (reasons.length > 0) return reasons.join(' | ')
     // A container without a readiness probe is ready for a moment between two crashes.
-    const restarted = lab.workloads.find(({ failure }) => failure?.evidence.crash)
+    const restarted = snapshot?.workloads.find(({ failure }) => failure?.evidence.crash)
     return !restarted || `${restarted.declared.id}: it has only just restarted`
   }
 
-  /** Does what an object that is not ready needs, and returns why it is not. */
-  async #attend(workload: Workload, status: Status, now: number): Promise<readonly string[]> {
-    const { declared, live, pods, outdated = [], failure, reasons = [] } = workload
-    if (live) await this.#unblockStatefulSet(live, outdated, now)
-    if (live && isPausedByHand(live)) this.#checkPaused(declared, status, pods, now)
-    if (blockingEventPattern.test(reasons.join('; ')))
-      this.#warnOnce(`${declared.id} is blocked`, `${declared.id}: ${[status.why, ...reasons].join('; ')}`)
-    return failure ? [describeFailure(failure)] : reasons
-  }
-
-  /** Throws the first final problem of a failing workload, or of what it needs, and shows the others. */
-  async #judge(snapshot: Snapshot, isOfSystem: boolean): Promise<void> {
+  async #examine(found: readonly Found[]): Promise<Snapshot> {
+    const { catalog, watch } = this.#wait
+    await this.#wait.unblock?.(this.#on)
+    const hosts = this.#isOfSystem ? noNodes : this.#on
+    const lab = await snapshotCluster(this.#on, hosts, { lab: this.#lab, catalog }, found)
+    const snapshot = narrow(lab, appOf(this.#objects[0] as Declared))
     const failing = snapshot.workloads.filter(
       ({ live, failure }) => live && !isPausedByHand(live) && (failure || statusOf(live).failed),
     )
+    this.#problems = []
+    // The ports and the history cost the nodes some work, and only a failure needs them.
+    if (failing.length > 0) for (const seen of await watch.follow(hosts, [snapshot])) await this.#judge(seen, failing)
+    return snapshot
+  }
+
+  /** Does what an object that is not ready needs, and returns why it is not. */
+  async #attend({ declared, live, status }: Found, snapshot: Snapshot | undefined): Promise<string> {
+    const workload = snapshot?.workloads.find(each => each.declared === declared)
+    if (!snapshot || !workload || !live) return `${declared.id}: ${status.why}`
+    const { pods, outdated = [], failure, reasons = [] } = workload
+    await this.#unblockStatefulSet(live, outdated, snapshot.now)
+    if (isPausedByHand(live)) this.#checkPaused(declared, status, pods, snapshot.now)
+    const reason = `${declared.id}: ${[status.why, ...(failure ? [describeFailure(failure)] : reasons)].join('; ')}`
+    if (!failure && blockingEventPattern.test(reason)) this.#warnOnce(`${declared.id} is blocked`, reason)
+    return reason
+  }
+
+  /** Throws the first final problem of a failing workload, or of what it needs, and shows the others. */
+  async #judge(snapshot: Snapshot, failing: readonly Workload[]): Promise<void> {
     if (failing.some(({ failure }) => failure?.cause.needsCapacity) && !this.#hasFreedCapacity) {
       this.#hasFreedCapacity = true
       await this.#wait.freeCapacity(this.#on)
     }
     const findOwner = ({ declared }: AppProblem) => failing.find(workload => workload.declared === declared)
     const findVictim = (problem: AppProblem) =>
-      findOwner(problem) ?? failing.find(workload => !isOfSystem && mayCause(problem, workload, snapshot))
+      findOwner(problem) ?? failing.find(workload => !this.#isOfSystem && mayCause(problem, workload, snapshot))
     this.#problems = judge(snapshot).problems.filter(problem => !problem.isUnknown && findVictim(problem))
     const final = this.#problems.find(isFailure)
     const victim = final && findVictim(final)
@@ -321,9 +322,9 @@ class Rollout {
   }
 }
 
-/** Further lines of an advice are alternatives, and a line that names a command ends with it. */
+/** After the first line, unless that ends with a command. Further lines are alternatives. */
 const addSentence = (advice: string, sentence: string): string =>
-  /^.*\.$/m.exec(advice)?.index === 0 ? advice.replace(/$/m, ` ${sentence}`) : `${advice}\n${sentence}`
+  /^.*\.(\n|$)/.test(advice) ? advice.replace(/$/m, ` ${sentence}`) : `${advice}\n${sentence}`
 
 const failure = ({ id, place }: Declared, cause: string, evidence: readonly string[], next: string): AndamioError =>
   new AndamioError({

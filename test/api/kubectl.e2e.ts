@@ -309,7 +309,11 @@ describe('up after kubectl', () => {
     async function step(run: Run): Promise<void> {
       const [shop] = await readVerdicts(run)
       expect(shop?.snapshot.workloads.map(({ pods }) => pods.length)).toEqual([1, 0])
-      expect(shop?.verdict.problems.map(({ object }) => object)).toEqual([`Deployment ${namespace}/absent`])
+      // A simulated node shows no process.
+      expect(shop?.verdict.problems.map(({ message }) => message)).toEqual([
+        `Deployment ${namespace}/absent does not exist`,
+        `Deployment ${namespace}/web could not be checked`,
+      ])
       const logged = await findPods(api, objectsOf(run, 'shop'))
       expect(logged.filter(({ metadata }) => metadata.name.startsWith('web-'))).toHaveLength(1)
       await deletePods('shop').perform(run)

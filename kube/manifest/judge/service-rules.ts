@@ -21,7 +21,7 @@ import {
   startInForeground,
   targetOf,
 } from '../service-ports.ts'
-import { isOptedOut } from '../status.ts'
+import { isObserved, isOptedOut } from '../status.ts'
 import { findAddress } from './clients.ts'
 import { describeBlock, findBlocking, findBlockingDns } from './network-policies.ts'
 import { patience } from './patience.ts'
@@ -48,11 +48,14 @@ interface Case {
   readonly endpoints: readonly Pod[]
 }
 
-/** The Services of a workload that fails by `known` get no problem of their own. */
+/** The Services of a workload that fails by `known`, or is being rolled out, get no problem of their own. */
 export function findServiceProblems(snapshot: Snapshot, known: readonly AppProblem[]): readonly AppProblem[] {
-  const failing = known.filter(isError).flatMap(({ declared }) => declared ?? [])
+  const unsettled = [
+    ...known.filter(isError).flatMap(({ declared }) => declared ?? []),
+    ...(snapshot.history ? declaredBy(snapshot).filter(declared => isRollingOut(declared, snapshot)) : []),
+  ]
   const ofServices = servicesOf(snapshot).flatMap(({ declared, service }) => {
-    if (!hasSelector(service) || failing.some(({ object }) => selects(declared.object, object))) return []
+    if (!hasSelector(service) || unsettled.some(({ object }) => selects(declared.object, object))) return []
     const endpoints = endpointsOf(service, snapshot.pods)
     const found: Case = { snapshot, declared, service, endpoints, ports: service.spec.ports ?? [] }
     const rules = endpoints.length === 0 ? [examineSelector] : [examinePorts, examinePolicies]
@@ -65,6 +68,13 @@ export function findServiceProblems(snapshot: Snapshot, known: readonly AppProbl
   return [...ofServices, ...ingresses.flatMap(ingress => examineIngress(ingress, snapshot) ?? [])]
 }
 
+/** A rollout applies an app in stages, and reads only the workloads of one. */
+function isRollingOut(declared: Declared, snapshot: Snapshot): boolean {
+  const workload = snapshot.workloads.find(each => each.declared === declared)
+  if (!workload) return podTemplatePath(declared.ref) !== undefined && mustServe(declared, snapshot)
+  return Boolean(workload.outdated?.length) || (workload.live !== undefined && !isObserved(workload.live))
+}
+
 /** False for a workload that need not have a ready pod. */
 export function mustServe(declared: Declared, { workloads }: Snapshot): boolean {
   const { live = declared.object } = workloads.find(each => each.declared === declared) ?? {}
@@ -74,12 +84,9 @@ export function mustServe(declared: Declared, { workloads }: Snapshot): boolean 
 
 const listWorkloads = ({ objects }: Catalog): readonly Declared[] => objects.filter(({ ref }) => podTemplatePath(ref))
 
-const listSelected = ({ object }: Declared, catalog: Catalog): readonly Declared[] =>
-  listWorkloads(catalog).filter(workload => selects(object, workload.object))
-
 /** Whether the Service, or each workload behind it, need not work. */
 export function isMeantToBeIdle(declared: Declared, snapshot: Snapshot): boolean {
-  const selected = listSelected(declared, snapshot.catalog)
+  const selected = listWorkloads(snapshot.catalog).filter(({ object }) => selects(declared.object, object))
   return isOptedOut(declared.object) || (selected.length > 0 && !selected.some(one => mustServe(one, snapshot)))
 }
 
@@ -113,7 +120,7 @@ export function mayGetOtherPods({ bundle, ref }: Declared, { objects }: Catalog)
 
 function examineSelector(found: Case): UnlocatedProblem {
   const { snapshot, declared, service } = found
-  const { catalog, pods, workloads, history } = snapshot
+  const { catalog, pods, history } = snapshot
   const unready = podsOf(service, pods).filter(({ status }) => status.phase !== 'Succeeded')
   const [pod] = unready
   if (pod) {
@@ -131,8 +138,6 @@ function examineSelector(found: Case): UnlocatedProblem {
   const others = listOthers(found)
   const isLeftOver = !meant && others.some(other => hasOwnAddress(other) || isBehindRoute(other, snapshot))
   const isNeeded = isCalled(found) || (hasOwnAddress(service) && !isLeftOver) || (meant && others.length === 0)
-  // A rollout applies an app in stages.
-  const comesLater = listSelected(declared, catalog).some(one => !workloads.some(read => read.declared === one))
   const seconds = mayGetOtherPods(declared, catalog) ? patience.silent : 0
   return {
     message: 'has no endpoints',
@@ -140,7 +145,7 @@ function examineSelector(found: Case): UnlocatedProblem {
     cause: describeEmptySelector(service),
     next: adviseOnSelector(declared, { matchLabels: service.spec.selector ?? {} }, catalog, meant),
     severity: errorIf(Boolean(isNeeded)),
-    isPending: Boolean(isNeeded) && mayPass(snapshot, [], comesLater ? {} : { seconds }),
+    isPending: Boolean(isNeeded) && mayPass(snapshot, [], { seconds }),
   }
 }
 

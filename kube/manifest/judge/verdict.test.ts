@@ -3,7 +3,7 @@ import type { AnyObject, Pod } from '../../api/objects.ts'
 import type { Listeners } from '../service-ports.ts'
 import { configMap, deployment, ingress, job, objectOf, secret, service, withMetadata } from '../testing/objects.ts'
 import { at, crashed, podOf, running, warning } from '../testing/pods.ts'
-import type { History } from './snapshot.ts'
+import type { History, Snapshot } from './snapshot.ts'
 import { type Scene, snapshotOf, watch } from './testing/scene.ts'
 import { judge, toError } from './verdict.ts'
 
@@ -365,6 +365,13 @@ describe('a run waits', () => {
 
   test('for a busy program without its port at most until the limit', () => {
     expect(decide(now => serving({ cpuSeconds: now }), { limitSeconds: 150 })).toBe('fails after 55')
+  })
+
+  test('for a rollout, whose old pods may listen on the previous port', () => {
+    const [snapshot] = watch([{ ...serving({ open: [9] }), now: 1000 }]) as [Snapshot]
+    const rolling = snapshot.workloads.map(workload => ({ ...workload, outdated: workload.pods }))
+    const counts = [snapshot.workloads, rolling, []].map(workloads => judge({ ...snapshot, workloads }).problems.length)
+    expect(counts).toEqual([1, 0, 0])
   })
 
   test('for an old pod whose node has restarted, before its Deployment has noticed', () => {

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { parse, stringify } from 'yaml'
 import type { RoleView } from '../../../engine/play/roles/role.ts'
 import { partialRun } from '../../../engine/play/testing/partial-run.ts'
-import { present } from '../../../engine/resource/resource.ts'
+import { absent, present } from '../../../engine/resource/resource.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
@@ -61,7 +61,11 @@ export async function printAddresses({ api, controlPlane }: Cluster, view: RoleV
       options: {},
       stateFolder: controlPlane.folder,
       lab: { apps: {}, hosts: [], vars: {}, settings: {}, groups: new Map([['workers', ['worker1']]]) },
-      hosts: { found: new Map([['worker1', { is: 'running' }]]), api: async () => present({ reader: api }) },
+      hosts: {
+        found: new Map([['worker1', { is: 'running' }]]),
+        api: async () => present({ reader: api }),
+        readOn: async () => absent,
+      },
       results: { counts: new Map([['cluster', { changed: 1 }]]) },
       view: () => view,
       ports: {
