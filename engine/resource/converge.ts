@@ -4,6 +4,7 @@ import { runBatch, takeWhile } from './batch.ts'
 import { findFolderEnd, lookAhead, uploadGroupOf } from './bundle.ts'
 import { isRescuable, notConverged, stateUnknown } from './converge-errors.ts'
 import { type ListTarget, verifyAll } from './list-target.ts'
+import { ListedParts } from './parts.ts'
 import { keyOf, outdatedBy, ProbeAges } from './probe-ages.ts'
 import {
   type Absent,
@@ -171,6 +172,7 @@ class ListRun {
   readonly #latest = new Map<AnyResource, Answer<Json>>()
   readonly #addTextDiffs = new Map<AnyResource, AddTextDiffs>()
   readonly #ages = new ProbeAges()
+  readonly #parts = new ListedParts()
   /** Resources with an unknown outcome: they may have the same effects as changed ones. */
   readonly #unknown: Ref[] = []
   /** By key: the last changed resource that declares that it alters this one. */
@@ -208,6 +210,7 @@ class ListRun {
       await surroundings?.advanceTo(resource)
       if (this.#isSkipped(resource)) continue
       const began = performance.now()
+      if (resource.parts) await this.#split(resource)
       this.#listener.onStart(resource)
       const verdict = await this.#attempt(resource, index).catch(async (error: unknown) => {
         this.#batch.delete(resource)
@@ -261,7 +264,23 @@ class ListRun {
   async #insert(index: number, resources: readonly AnyResource[]): Promise<void> {
     this.#list = [...this.#list.slice(0, index), ...resources, ...this.#list.slice(index)]
     this.#stamps.watch(this.#list, resources)
-    const answers = await this.#target.ask(resources)
+    await this.#recordStart(await this.#target.ask(resources))
+    for (const resource of resources) if (resource.parts) await this.#split(resource)
+  }
+
+  /** Adds the parts that differ to the list: at the start, and again at the turn of their whole. */
+  async #split(whole: AnyResource): Promise<void> {
+    if (this.#ages.isAffected(whole)) await this.#refresh([whole])
+    const isAltered = (part: Ref): boolean => this.#alteredBy.size > 0 && this.#alteredBy.has(keyOf(part))
+    const { list, added } = this.#parts.add(this.#list, whole, this.#answerOf(whole), isAltered)
+    this.#list = list
+    this.#target.onSplit?.(whole, added.keys())
+    const unprobed = [...added.keys()].filter(part => !added.get(part))
+    const answers = unprobed.length > 0 ? await this.#target.ask(unprobed) : new Map()
+    await this.#recordStart(new Map([...added].map(([part, found]) => [part, found ?? answers.get(part)])))
+  }
+
+  async #recordStart(answers: ReadonlyMap<AnyResource, Answer<Json>>): Promise<void> {
     const explain = this.#target.readText && (await readTexts(answers, this.#target.readText))
     for (const [resource, answer] of answers) {
       this.#start.set(resource, answer)

@@ -2,6 +2,7 @@
 import type { UploadEntry } from '../connection/connection.ts'
 import type { Change, Json } from '../report/events.ts'
 import { notConverged, stateUnknown } from './converge-errors.ts'
+import { splitAnswers } from './parts.ts'
 import type { Probeable } from './probe-runner.ts'
 import {
   type Absent,
@@ -28,6 +29,8 @@ export interface ListTarget {
   readText?(asked: readonly Probeable[]): Promise<ReadonlyMap<Probeable, Answer<Json>>>
   /** Receives the resources that `parent` has expanded to, and returns those to converge. */
   onExpand?(parent: AnyResource, children: readonly AnyResource[]): readonly AnyResource[]
+  /** Receives the parts of `whole` that have joined the list. */
+  onSplit?(whole: AnyResource, parts: Iterable<AnyResource>): void
   /** Resources that earlier plays of the run have changed on this target, or would change; this list adds its own. */
   readonly changed: Set<string>
   readonly signal?: AbortSignal
@@ -51,7 +54,7 @@ type Diff = { readonly answer: Present<Json> | Absent; readonly changes: readonl
 /** Returns the resources that still differ from their desired state. */
 async function findDiffs(list: readonly AnyResource[], target: ListTarget): Promise<ReadonlyMap<AnyResource, Diff>> {
   const differing = new Map<AnyResource, Diff>()
-  for (const [resource, answer] of await target.ask(list)) {
+  for (const [resource, answer] of splitAnswers(await target.ask(list))) {
     if (answer.is === 'unknown') throw stateUnknown(resource, answer.why)
     const changes = remainingChanges(resource, answer)
     if (changes.length > 0) differing.set(resource, { answer, changes })

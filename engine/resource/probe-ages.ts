@@ -27,6 +27,8 @@ export class ProbeAges {
     this.#lastApply = ++this.#now
     if (hasSideEffects(resource)) this.#lastSideEffect = this.#now
     this.#applied.set(keyOf(resource), this.#now)
+    // For an `after` that names the whole.
+    if (resource.folder) this.#applied.set(keyOf({ kind: 'folder', id: resource.folder }), this.#now)
     for (const ref of [resource, ...(resource.alters ?? [])]) this.#altered.set(keyOf(ref), this.#now)
   }
 

@@ -48,6 +48,13 @@ export interface Declarer {
   listAll(): readonly { readonly role: string; readonly resource: AnyResource }[]
 }
 
+/** The resources that one resource stands for. */
+export interface Parts {
+  /** By id, in the order in which they are applied. */
+  readonly refs: ReadonlyMap<string, Ref>
+  make(id: string): AnyResource
+}
+
 /** How a role has declared a resource, and how two declarations are merged. */
 interface Declaration {
   /** Call site in a user's role. The lab's own resources have none. */
@@ -71,6 +78,8 @@ interface Declaration {
   readonly hasBackup?: true
   /** The path of the `folder` that it is part of. Its parts are uploaded together, and reported as one line. */
   readonly folder?: string
+  /** It stands for these resources, and has no differences of its own: see parts.ts. */
+  readonly parts?: Parts
   /** Whether it removes this path, unless it knows of a resource that declares it. */
   prunes?(path: string): boolean
   /** Combines it with a later resource of the same kind and id, e.g. two edits of a file. Undefined if it cannot. */

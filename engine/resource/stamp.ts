@@ -8,6 +8,7 @@ import { createHash } from 'node:crypto'
 import type { Change, Json } from '../report/events.ts'
 import { sh } from '../shell/sh.ts'
 import type { HostWriter } from './host.ts'
+import { refsOf } from './parts.ts'
 import { keyOf } from './probe-ages.ts'
 import type { Absent, AnyResource, Present, Ref, WillChange } from './resource.ts'
 
@@ -19,7 +20,7 @@ export function flatRefs(refs: Refs = []): readonly Ref[] {
   const invalid = flat.find(({ kind, id }) => typeof kind !== 'string' || typeof id !== 'string')
   if (invalid !== undefined)
     throw new TypeError(`expected a resource, such as file({ ... }), not ${JSON.stringify(invalid)}`)
-  return flat
+  return flat.flatMap(refsOf)
 }
 
 const folder = '/var/lib/andamio/changed'

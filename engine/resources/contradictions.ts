@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Change } from '../report/events.ts'
 import { known } from '../resource/late.ts'
+import { partOf, refsOf } from '../resource/parts.ts'
 import { type Absent, type AnyResource, absent, type Present, present, type TextPart } from '../resource/resource.ts'
 import { bytes, compare, digest, withoutHashes } from './content.ts'
 import { editsOf } from './edit-file.ts'
@@ -30,7 +31,7 @@ export function subjectsOf(resource: AnyResource): readonly string[] {
   const { kind, id, probe, attempt, around, joinsAcrossPlays } = resource
   // These may be skipped, are undone on purpose, add up, or manage the target of a link.
   if (attempt || around || joinsAcrossPlays || probe.of !== 'host' || probe.keys.includes(`follow ${id}`)) return []
-  if (isPath(resource)) return [`${kind} ${id}`]
+  if (isPath(resource) || resource.parts) return refsOf(resource).map(ref => `${ref.kind} ${ref.id}`)
   if (!Object.hasOwn(desiredByKind, kind)) return []
   return [...Object.keys(desiredByKind[kind]?.(resource) ?? {}), ...partsOf(resource).map(({ name }) => `file ${name}`)]
 }
@@ -104,7 +105,9 @@ const findPart = (resource: AnyResource, subject: string): TextPart | undefined 
   partsOf(resource).find(({ name }) => subject === `file ${name}`)
 
 /** Compares what two resources want of a subject that both declare. */
-export function findContradiction(one: AnyResource, other: AnyResource, subject: string): Contradiction | undefined {
+export function findContradiction(first: AnyResource, second: AnyResource, subject: string): Contradiction | undefined {
+  const id = subject.slice(subject.indexOf(' ') + 1)
+  const [one, other] = [partOf(first, id), partOf(second, id)]
   const [mine, theirs] = [desiredOf(one, subject), desiredOf(other, subject)]
   const differing = Object.entries(mine).flatMap(([attribute, value]) => {
     const against = theirs[attribute]

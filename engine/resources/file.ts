@@ -151,12 +151,16 @@ const whySudoIgnores = ({ path }: FilePart): string | undefined =>
     ? `sudo would ignore ${path}: its name must have no dot`
     : undefined
 
+export function throwIfIgnored(part: FilePart): void {
+  const ignored = whyCronIgnores(part) ?? whySudoIgnores(part)
+  if (ignored) throw new TypeError(ignored)
+}
+
 /** Like `file`, for a part that is already validated. */
 export function fileOf(part: FilePart, options: Partial<FileOptions>): Resource<PathState> {
   const { validate, once = false, backup = false, inPlace = false, follow, after } = options
   const { path } = part
-  const ignored = whyCronIgnores(part) ?? whySudoIgnores(part)
-  if (ignored) throw new TypeError(ignored)
+  throwIfIgnored(part)
   const isPlain = validate === undefined && !once && !backup && !inPlace && !follow
   return {
     kind: 'file',

@@ -15,6 +15,7 @@ import {
 } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { stateOf } from './file-part.ts'
+import type { Entry } from './folder-content.ts'
 import { covers, malformedAdvice, type Pattern, withParents } from './folder-patterns.ts'
 import { type PathState, unescapeMount } from './path-state.ts'
 import { findMissingPrerequisite, isWithin, withPrerequisites } from './prerequisites.ts'
@@ -62,17 +63,17 @@ export const pathsOf = ({ id, creates, hasBackup }: AnyResource): readonly strin
   creates ? [creates] : [id.replace(/ \(.*\)$/, ''), id, ...(hasBackup ? [`${id}~`] : [])]
 
 /**
- * Adds two removals to the copies, of which the first is the folder itself. A file in the place of a directory, or the
- * reverse, must go before the copies. All else goes after them, because the old version may still be using it.
+ * Adds two removals to the folder's content. A file in the place of a directory, or the reverse, must go before the
+ * copies. All else goes after them, because the old version may still be using it.
  */
 export function withPruning(
   { path, patterns, follow }: Omit<Folder, 'source'>,
-  copies: readonly Resource<PathState>[],
+  content: readonly Entry[],
+  toResources: (entries: readonly Entry[]) => readonly AnyResource[],
 ): AnyResource[] {
   if (dirname(path) === '/') throw new TypeError(`folder: ${path} is a top-level directory, which is never pruned`)
-  const [top, content] = [copies.slice(0, 1), copies.slice(1)]
   const nameOf = (other: string) => other.slice(path.length + 1)
-  const source = new Map(content.map(({ id, kind }) => [toBytes(nameOf(id)), kind]))
+  const source = new Map(content.map(({ ref: { id, kind } }) => [toBytes(nameOf(id)), kind]))
   // An earlier package or command may add files, but hardly a conflict.
   const conflicts = { ...removal({ path, source, patterns, follow }, 'conflicts'), unsure: () => undefined }
   const extras: Resource<Removals> = {
@@ -83,7 +84,8 @@ export function withPruning(
       !source.has(toBytes(nameOf(other))) &&
       !covers(patterns, nameOf(other)),
   }
-  return [...top, conflicts, ...content.map(copy => afterRemoval(copy, conflicts)), extras]
+  const copies = content.map(entry => ({ ...entry, make: () => afterRemoval(entry.make(), conflicts) }))
+  return [conflicts, ...toResources(copies), extras]
 }
 
 /** A link in the place of a directory is no conflict to resolve: someone has moved that data on purpose. */
@@ -198,7 +200,11 @@ function listDeclared({ path, source }: Folder, real: string, declarer: Declarer
     namesBelow(path, [id]).some(name => source.has(name)) &&
     (kind === 'file' ? !hasBackup : copiedDirectories.has(probe))
   const declared = declarer?.listAll().map(({ resource }) => resource) ?? []
-  const paths = declared.filter(resource => !isCopy(resource)).flatMap(pathsOf)
+  const isForeign = (name: string): boolean => !source.has(name)
+  const paths = declared.flatMap(resource => {
+    if (!resource.parts) return isCopy(resource) ? [] : pathsOf(resource)
+    return [...resource.parts.refs.keys()].filter(id => namesBelow(path, [id]).every(isForeign))
+  })
   return [...new Set([path, real])].flatMap(top => namesBelow(top, paths))
 }
 

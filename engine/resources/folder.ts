@@ -5,9 +5,11 @@ import { findGitFolder } from '../archive/secret-files.ts'
 import { bytesOf, type UploadSource } from '../connection/connection.ts'
 import type { Resource } from '../resource/resource.ts'
 import { hashedBytesPerSecond, recordInputSize } from '../resource/stamp.ts'
+import { findCronBlocker } from './cron-syntax.ts'
 import { type DirectoryOptions, directoryOf, symlink } from './directory.ts'
-import { fileOf, hasObstacle } from './file.ts'
-import { type FilePart, stateOf } from './file-part.ts'
+import { containerKeys, fileOf, hasObstacle, pathProbe, throwIfIgnored } from './file.ts'
+import { type FilePart, fileChanges, stateOf } from './file-part.ts'
+import { type Copy, contentOf, type Entry, makeCopy } from './folder-content.ts'
 import { covers, malformedAdvice, type Pattern, parsePattern } from './folder-patterns.ts'
 import { copiedDirectories, withPruning } from './folder-pruned.ts'
 import { adaptToHost, type FollowOption, type PreserveOption } from './host-defaults.ts'
@@ -62,11 +64,17 @@ export function folder({ prune = false, keep = [], exclude = [], ...options }: F
   const excluded = exclude.map(text => parsePattern('exclude', text))
   const skipped: string[] = []
   const kept = keep.map(text => parsePattern('keep', text))
-  const copies = copyFolder(options, path => {
+  const { entries, bytes } = copyFolder(options, path => {
     const isExcluded = excluded.some(({ matches }) => matches(nameOf(path)))
     if (isExcluded) skipped.push(nameOf(path))
     return isExcluded
-  }).map(copy => (copy.kind === 'file' && covers(kept, nameOf(copy.id)) ? unlessPresent(copy) : copy))
+  })
+  const [top, ...copies] = entries.map(entry =>
+    entry.ref.kind === 'file' && covers(kept, nameOf(entry.ref.id)) ? unlessPresent(entry) : entry,
+  )
+  const probe = pathProbe(options.path, ownerPair(options.owner ?? 'root'), containerKeys(options))
+  const whole = { path: options.path, probe, timeoutSeconds: secondsToRead(bytes) }
+  const directory = makeCopy(whole, top as Entry)
   for (const pattern of excluded) throwIfMalformed('exclude', pattern, skipped)
   if (!prune) {
     // With `prune`, a pattern may also be the name of something on the host.
@@ -74,11 +82,11 @@ export function folder({ prune = false, keep = [], exclude = [], ...options }: F
       throwIfMalformed(
         'keep',
         pattern,
-        copies.map(({ id }) => nameOf(id)),
+        entries.map(({ ref }) => nameOf(ref.id)),
       )
-    return copies
+    return [directory, ...contentOf(whole, copies)]
   }
-  const files = copies.flatMap(({ kind, id }) =>
+  const files = copies.flatMap(({ ref: { kind, id } }) =>
     kind === 'directory' || placeholders.has(posix.basename(id)) ? [] : nameOf(id),
   )
   if (files.length === 0) {
@@ -90,7 +98,8 @@ export function folder({ prune = false, keep = [], exclude = [], ...options }: F
     throw Object.assign(error, { code: 'ENOENT', next })
   }
   const patterns = [...kept, ...excluded.map(pattern => ({ ...pattern, isMalformed: false }))]
-  return withPruning({ path: options.path, patterns, follow: options.follow ?? false }, copies)
+  const pruned = { path: options.path, patterns, follow: options.follow ?? false }
+  return [directory, ...withPruning(pruned, copies, content => contentOf(whole, content))]
 }
 
 /** One that has matched as it is written is a name, such as `{id}.js`. */
@@ -99,18 +108,25 @@ function throwIfMalformed(option: string, { text, isMalformed, matches }: Patter
   throw Object.assign(new TypeError(`folder: the pattern ${text} of ${option} is malformed`), { next: malformedAdvice })
 }
 
-type Copy = Resource<PathState>
-
-const unlessPresent = (copy: Copy): Copy => ({
-  ...copy,
-  holdsData: true,
-  diff: (current, will) => (current.is === 'present' ? [] : copy.diff(current, will)),
+const unlessPresent = ({ ref, make }: Entry): Entry => ({
+  ref: Object.assign({ holdsData: true }, ref),
+  matches: found => found !== null,
+  make() {
+    const copy = make()
+    return {
+      ...copy,
+      holdsData: true,
+      diff: (current, will) => (current.is === 'present' ? [] : copy.diff(current, will)),
+    }
+  },
 })
 
+const entryOf = (copy: Copy): Entry => ({ ref: copy, make: () => copy })
+
 /** Returns the top directory first. The files of one directory follow it, before its subdirectories. */
-function copyFolder(options: FolderOptions, isExcluded: (remotePath: string) => boolean): Copy[] {
+function copyFolder(options: FolderOptions, isExcluded: (remotePath: string) => boolean) {
   const { from, fileMode, mode, follow = false, ...shared } = options
-  const copies: Copy[] = []
+  const copies: Entry[] = []
   let bytes = 0
   // With the folder's own name, which may be `.aws` or `.ssh`.
   const nameOf = (path: string): string => path.slice(shared.path.lastIndexOf('/'))
@@ -121,16 +137,24 @@ function copyFolder(options: FolderOptions, isExcluded: (remotePath: string) => 
     recordInputSize(path, source.size)
     const declared = { ...shared, path, ...(fileMode !== undefined && { mode: fileMode }) }
     const isPrivate = source.isPrivate || source.isSecret || isInPrivateFolder
-    const make = (adapted: typeof declared): Copy => {
+    function partFor(adapted: typeof declared): FilePart {
       const { mode = modeForCopy('0644', source), owner = 'root' } = adapted
       const isKept = !source.isSecret || (shared.preserve && adapted.mode !== undefined)
       const safeMode = isKept ? checkMode(mode) : makePrivate(checkMode(mode), shared.owner)
-      return fileOf(new FolderFile(source, path, safeMode, ownerPair(owner), isPrivate), adapted)
+      return new FolderFile(source, path, safeMode, ownerPair(owner), isPrivate)
     }
-    const copy = adaptToHost(declared, make, found => modeForCopy(found.mode, source))
-    copies.push(source.isSecret ? explainPrivateMode(copy, shared.owner, () => 'found') : copy)
+    const part = partFor(declared)
+    throwIfIgnored(part)
+    copies.push({
+      ref: { kind: 'file', id: path },
+      matches: found => found !== null && fileChanges(part, found).length === 0 && !findCronBlocker(part),
+      make() {
+        const make = (adapted: typeof declared): Copy => fileOf(partFor(adapted), adapted)
+        const copy = adaptToHost(declared, make, found => modeForCopy(found.mode, source))
+        return source.isSecret ? explainPrivateMode(copy, shared.owner, () => 'found') : copy
+      },
+    })
   }
-
   function addDirectory(source: string, path: string, isInPrivateFolder = false): void {
     const isTop = path === shared.path
     // The top one is often a temporary folder, which is always private.
@@ -141,11 +165,12 @@ function copyFolder(options: FolderOptions, isExcluded: (remotePath: string) => 
       .map(entry => ({ entry, localPath: join(source, entry.name), remotePath: `${path}/${entry.name}` }))
       .filter(({ remotePath }) => !isExcluded(remotePath))
       .filter(({ entry, remotePath }) => !(entry.name === '.git' && findGitFolder(`${nameOf(remotePath)}/`)))
-    copies.push(copyDirectory({ ...shared, path, ...(mode !== undefined && { mode }) }, { isTop, isPrivate, follow }))
+    const declared = { ...shared, path, ...(mode !== undefined && { mode }) }
+    copies.push(entryOf(copyDirectory(declared, { isTop, isPrivate, follow })))
     for (const { entry, localPath, remotePath } of entries) {
       checkFileName(localPath, entry.name)
       if (entry.isFile()) addFile(localPath, checkPath(remotePath), hidesContent)
-      else if (entry.isSymbolicLink()) copies.push(copyLink(remotePath, readlinkSync(localPath)))
+      else if (entry.isSymbolicLink()) copies.push(entryOf(copyLink(remotePath, readlinkSync(localPath))))
       else if (!entry.isDirectory())
         throw new TypeError(`${localPath} is neither a file, a folder nor a link, so it cannot be copied`)
     }
@@ -154,10 +179,7 @@ function copyFolder(options: FolderOptions, isExcluded: (remotePath: string) => 
   }
 
   addDirectory(from instanceof URL ? fileURLToPath(from) : from, shared.path)
-  // One fragment hashes all files of a play, with the longest timeout of its probes.
-  const [limit, part] = [{ timeoutSeconds: secondsToRead(bytes) }, { folder: shared.path }]
-  for (const copy of copies) Object.assign(Object.assign(copy, part).probe, limit)
-  return copies
+  return { entries: copies, bytes }
 }
 
 /** Probes, and the records of what a unit has read, have one path in each line. */

@@ -1,5 +1,7 @@
 /** Resources that involve another host: they read a value there, or act there before and after a change. */
+
 import { formatNameRanges } from '../report/text.ts'
+import { allPartsOf } from '../resource/parts.ts'
 import type { ApiTarget, Reach } from '../resource/probe.ts'
 import {
   type AnyResource,
@@ -180,8 +182,8 @@ export function around(resources: ResourceList, { on, before, afterwards }: Arou
   const listOf = (list: ResourceList) => flatResources([list], 'around')
   const surround: Surround = {
     on: hostNames(on, 'around: on must be a host, or a list of hosts'),
-    before: rejectSharedResources(listOf(before), 'before'),
-    afterwards: rejectSharedResources(listOf(afterwards), 'afterwards'),
+    before: rejectSharedResources(listOf(before).flatMap(allPartsOf), 'before'),
+    afterwards: rejectSharedResources(listOf(afterwards).flatMap(allPartsOf), 'afterwards'),
   }
   if ([...surround.before, ...surround.afterwards].some(resource => resource.around))
     throw new TypeError('before and afterwards cannot contain another around')

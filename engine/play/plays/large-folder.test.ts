@@ -1,12 +1,14 @@
-import { expect, test, vi } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
+import type { ResourceList } from '../../resource/resource.ts'
 import { resources } from '../../resources/catalogue.ts'
 import { usePrivateRoot } from '../../resources/testing/private-root.ts'
+import type { Files } from '../../testing/files.ts'
 import { writeFolder } from '../../testing/scratch.ts'
 import { runRole } from '../testing/run-role.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 
-const { command, file, folder } = resources
+const { attempt, command, file, folder } = resources
 const root = usePrivateRoot()
 const longScript = `: '${'ñ'.repeat(200_000)}'\n`
 const writeTree = (folders: number) =>
@@ -54,4 +56,67 @@ test('a command may undo a resource that is far behind it', async () => {
   for (const run of ['first', 'second'])
     expect((await runRole(root().connection, declare)).failure, run).toBeUndefined()
   expect(await root().sh('ls /srv/far/0 | wc -l')).toBe('300')
+})
+
+describe('a large folder', () => {
+  const sources = {
+    'a/edited': 'new\n',
+    'a/mode': '',
+    'b/c/lost': '',
+    'b/was-folder': '',
+    kept: 'new',
+    '.env': 'KEY=1',
+  }
+  const padding = Object.fromEntries(Array.from({ length: 250 }, (_, index) => [`pad/${index}`, '']))
+  const [small, large] = [sources, { ...sources, ...padding }]
+  const options = { path: '/srv/whole', prune: true, keep: ['kept'], fileMode: '0644' }
+  const edits = `cd /srv/whole; echo old | tee a/edited kept extra >/dev/null; chmod 666 a/mode .env
+rm -r b/c b/was-folder; mkdir b/was-folder`
+  type Declare = (files: ReturnType<typeof folder>) => ResourceList
+
+  /** Every result that is not `ok`, of a plan and of the run, after these edits of a converged folder. */
+  async function playAfter(script: string, files: Files, declare: Declare): Promise<readonly object[]> {
+    const { connection } = root()
+    const from = writeFolder(files)
+    await root().sh('rm -rf /srv/whole')
+    await runRole(connection, () => folder({ ...options, from }))
+    await root().sh(script)
+    const results: object[] = []
+    for (const check of [true, false]) {
+      const { events } = await runRole(connection, () => declare(folder({ ...options, from })), { check, diff: true })
+      for (const event of events.filter(event => event.type === 'resource.end')) {
+        const { role, kind, id, outcome, changes, folder, failure = event.ignored } = event
+        if (outcome !== 'ok' || failure)
+          results.push({ role, kind, id, outcome, changes, in: folder?.path, is: failure?.message })
+      }
+    }
+    return results
+  }
+
+  const run = (script: string) => command({ id: 'by hand', run: script, always: true })
+
+  test.each<[string, string, Declare, string]>([
+    ['edits on the host', edits, files => files, '"/srv/whole/b/c/lost"'],
+    ['an attempt', 'rm -r /srv/whole/a; ln -s /srv /srv/whole/a', files => attempt(files), 'symbolic link'],
+    ['an earlier command', edits, files => [run('echo new >/srv/whole/a/edited'), files], 'a/edited'],
+    ['a later command', ':', files => [files, run('rm /srv/whole/a/mode')], '"failed"'],
+    ['a second declaration', ':', files => [files, file({ path: '/srv/whole/a/mode', content: 'x' })], 'two ways'],
+  ])('is planned and changed like a small one, with %s', async (_, script, declare, sign) => {
+    const ofLarge = await playAfter(script, large, declare)
+    expect(ofLarge).toEqual(await playAfter(script, small, declare))
+    expect(JSON.stringify(ofLarge)).toContain(sign)
+  })
+
+  test('is one resource while it is in order, and a new mode of one file still counts for freshAfter', async () => {
+    const { connection } = root()
+    const from = writeFolder(large)
+    function declare(): ResourceList {
+      const files = folder({ path: '/srv/one', from, fileMode: '0644' })
+      return [files, command({ id: 'reload', run: ':', freshAfter: files })]
+    }
+    await runRole(connection, declare)
+    expect((await runRole(connection, declare)).outcomes).toBe('ok ok ok')
+    await root().sh('chmod 640 /srv/one/pad/7')
+    expect((await runRole(connection, declare)).outcomes).toBe('ok ok changed changed')
+  })
 })

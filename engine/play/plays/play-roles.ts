@@ -152,6 +152,13 @@ export async function playList(
           }
           return admitted
         },
+        onSplit: (whole, parts) => {
+          const parent = parentOf.get(whole)
+          for (const part of parts) {
+            roleOf.set(part, roleOf.get(whole) ?? '')
+            if (parent) parentOf.set(part, parent)
+          }
+        },
         claim: async resource => {
           run.ahead.end()
           if (!run.gate.isBackingUp && !surrounds && !isCondition(resource))

@@ -1,6 +1,7 @@
 import { AndamioError, usageError } from '../../errors.ts'
 import type { Json } from '../../report/events.ts'
 import { Late } from '../../resource/late.ts'
+import { allPartsOf, overlaps, refsOf } from '../../resource/parts.ts'
 import type { HostProbe } from '../../resource/probe.ts'
 import {
   type AnyResource,
@@ -224,12 +225,12 @@ function placeholderFor(role: string, why: string): RoleResource {
  */
 export function mergeDuplicates(wanted: readonly RoleResource[]): readonly RoleResource[] {
   const joined = new Map<string | RoleResource, RoleResource>()
-  for (const one of wanted) {
-    const { kind, id, attempt, around, expand } = one.resource
+  for (const one of splitOverlapping(wanted)) {
+    const { kind, id, attempt, around, expand, parts } = one.resource
     const name = `${kind} ${id}`
     // Never merge these: a step of an `attempt` may be skipped, one of an `around` must stay within it, and two
-    // `read`s may expand differently.
-    const key = attempt || around || expand ? one : name
+    // `read`s may expand differently, as two folders at one path do.
+    const key = attempt || around || expand || parts ? one : name
     const other = joined.get(key)
     if (other === undefined) joined.set(key, one)
     else {
@@ -241,10 +242,19 @@ export function mergeDuplicates(wanted: readonly RoleResource[]): readonly RoleR
   return [...joined.values()]
 }
 
+function splitOverlapping(wanted: readonly RoleResource[]): readonly RoleResource[] {
+  const list = wanted.map(({ resource }) => resource)
+  return wanted.flatMap(one =>
+    one.resource.parts && overlaps(one.resource, list)
+      ? allPartsOf(one.resource).map(resource => ({ ...one, resource }))
+      : one,
+  )
+}
+
 /** Throws if a `freshAfter` names a resource whose changes would not be recorded before it. */
 export function validateFreshAfter(list: readonly AnyResource[], before: readonly AnyResource[] = []): void {
   const nameOf = ({ kind, id }: Ref) => `${kind} ${id}`
-  const seen = new Set(before.map(nameOf))
+  const seen = new Set(before.flatMap(refsOf).map(nameOf))
   for (const resource of list) {
     // A file's checksum shows its changes, wherever it is declared.
     const unseen = resource.watches?.find(ref => ref.kind !== 'file' && !seen.has(nameOf(ref)))
@@ -254,7 +264,8 @@ export function validateFreshAfter(list: readonly AnyResource[], before: readonl
         'List that resource earlier in the same role. For a read(), name the resources inside it instead.',
         resource,
       )
-    if (!resource.expand && resource.probe.of !== 'api') seen.add(nameOf(resource))
+    if (!resource.expand && resource.probe.of !== 'api')
+      for (const ref of refsOf(resource)) if (ref.kind !== 'file') seen.add(nameOf(ref))
   }
 }
 
