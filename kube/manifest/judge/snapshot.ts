@@ -94,7 +94,7 @@ export interface History {
 }
 
 /** Taken when a pod was last busy, or else when it was first seen. */
-export interface CpuSample extends Pick<Listeners, 'cpuSeconds' | 'placeholder'> {
+interface CpuSample extends Pick<Listeners, 'cpuSeconds' | 'placeholder'> {
   readonly at: number
   readonly isFirst: boolean
 }

@@ -124,9 +124,10 @@ export function findUnseenPods(snapshot: Snapshot): readonly AppProblem[] {
     declared,
     pods: endpointsOf(service, snapshot.pods),
   }))
-  // The pods of a snapshot of files have no uid, and no node to ask.
+  // The pods of a snapshot of files have no uid, and that of a Job may just have ended.
   const isUnseen = (pod: Pod): boolean =>
     pod.metadata.uid !== undefined &&
+    (pod.spec.restartPolicy ?? 'Always') === 'Always' &&
     !pod.metadata.deletionTimestamp &&
     (isServing(pod) || isOnLostNode(pod)) &&
     !listeners.has(pod.metadata.uid)
