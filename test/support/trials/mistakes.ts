@@ -58,7 +58,7 @@ export const mistakes: Readonly<Record<string, Mistake>> = {
     ],
     test: [get('/api')],
   },
-  upstream: {
+  'no-upstream': {
     source: 'kubernetes/website#45965',
     cause: 'The configuration file names the upstream hello, and no Service has that name.',
     named: /host not found in upstream "hello"|no Service hello/,
