@@ -78,7 +78,7 @@ describe('mistakes', () => {
   const names = Object.keys(mistakes)
 
   step('with a test, each fails with its cause', async () => {
-    await writeApps(mistakes, await readReference(), 150)
+    await writeApps(mistakes, await readReference(), 240)
     const up = await run('up', '--yes')
     const failed = names.filter(app => listApps(up, 'fails').includes(app))
     const explained = Object.entries(mistakes).filter(([app, { source, cause, named }]) => {
@@ -101,7 +101,7 @@ describe('mistakes without a test', () => {
     const failed = listApps(await run('up', '--yes'), 'fails')
     const honest = [...failed]
     for (const app of Object.keys(mistakes).filter(app => !failed.includes(app)))
-      if (/not tried/i.test(lastLines(await run('up', '--yes', '--app', app)))) honest.push(app)
+      if (/not tried whether/.test(lastLines(await run('up', '--yes', '--app', app)))) honest.push(app)
     say(`without a test, these fail: ${failed.join(', ')}`)
     figure('mistakes that fail, or end with what was not tried', honest.length, { atLeast: untested.length }, '')
   })
