@@ -1,4 +1,5 @@
 /** An app fails if a liveness probe keeps restarting a container, which is ready for most of the time. */
+import { isDeepStrictEqual } from 'node:util'
 import type { Pod } from '../../api/objects.ts'
 import { isServing } from '../service-ports.ts'
 import { lastTransitionOf, secondsOf, timeOf, warningsOf } from './pod-failures/evidence.ts'
@@ -9,24 +10,35 @@ import type { LabSnapshot } from './snapshot.ts'
 const slackSeconds = 3
 
 /** A run does not wait longer than this for the first probe of a container. */
-const longestDelaySeconds = 75
+const longestDelaySeconds = 85
 
 /** The kubelet limits the events of a pod. From this many failures on, it may report no further ones. */
 const maxReportedFailures = 12
 
+type Container = Pod['spec']['containers'][number]
+
+/** Whether a liveness probe may get no answer. The kernel accepts a connection, and a ready pod has answered its twin. */
+const mayHang = ({ livenessProbe, readinessProbe }: Container): boolean =>
+  (['httpGet', 'exec', 'grpc'] as const).some(
+    method => livenessProbe?.[method] && !isDeepStrictEqual(livenessProbe[method], readinessProbe?.[method]),
+  )
+
 /** The containers that their liveness probe would not yet have restarted, had it failed from the start. */
 function listUnproven(pod: Pod, now: number) {
   const { containers, terminationGracePeriodSeconds = 30 } = pod.spec
-  return (isServing(pod) ? containers : []).flatMap(({ name, livenessProbe, startupProbe }) => {
+  return (isServing(pod) ? containers : []).flatMap(container => {
+    const { name, livenessProbe, startupProbe } = container
     const status = pod.status.containerStatuses?.find(each => each.name === name)
     if (!livenessProbe || !status) return []
-    const { initialDelaySeconds = 0, periodSeconds = 10, failureThreshold = 3 } = livenessProbe
-    const firstProbe = initialDelaySeconds + periodSeconds + slackSeconds
+    const { initialDelaySeconds = 0, periodSeconds = 10, timeoutSeconds = 1, failureThreshold = 3 } = livenessProbe
+    const firstProbe = initialDelaySeconds + periodSeconds + slackSeconds + (mayHang(container) ? timeoutSeconds : 0)
+    // The next probe waits for the end of the last.
+    const interval = Math.max(periodSeconds, timeoutSeconds)
     const stopSeconds = terminationGracePeriodSeconds + 2 * slackSeconds
-    const shortRun = firstProbe + periodSeconds * failureThreshold + stopSeconds
+    const shortRun = firstProbe + interval * failureThreshold + stopSeconds
     // The liveness probe begins once the startup probe has passed.
     const age = now - Math.max(secondsOf(status.state?.running?.startedAt), startupProbe ? lastTransitionOf(pod) : 0)
-    return age < shortRun ? { status, age, firstProbe, shortRun, periodSeconds, failureThreshold, stopSeconds } : []
+    return age < shortRun ? { status, age, firstProbe, shortRun, interval, failureThreshold, stopSeconds } : []
   })
 }
 
@@ -57,7 +69,7 @@ export function examineLiveness(pod: Pod, { warnings, now, history }: LabSnapsho
       }
     // The kubelet sends no probe to a container that it is stopping.
     const pause = count >= probe.failureThreshold ? probe.stopSeconds : 0
-    const isFailing = last !== undefined && now - timeOf(last) <= probe.periodSeconds + slackSeconds + pause
+    const isFailing = last !== undefined && now - timeOf(last) <= probe.interval + slackSeconds + pause
     if (awaitsProbe || (isWaiting && isFailing))
       return {
         message: 'has yet to pass its liveness probe',

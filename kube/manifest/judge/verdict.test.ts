@@ -394,6 +394,17 @@ describe('a run waits', () => {
     expect([stateAt(20), stateAt(30, liveness(11, 1))]).toEqual(['works', 'works'])
   })
 
+  test('for a liveness probe that gets no answer, unless the pod has passed it as its readiness probe', () => {
+    const livenessProbe = { ...withLiveness.livenessProbe, periodSeconds: 3, timeoutSeconds: 10 }
+    const stateAt = (now: number, warnings: Scene['warnings'] = [], more = {}) =>
+      stateOf({ objects: [web], pods: { web: podOf('web', running(1), { livenessProbe, ...more }) }, now, warnings })
+    expect([stateAt(14), stateAt(23, liveness(14, 1))]).toEqual(['starting', 'starting'])
+    expect([stateAt(18), stateAt(14, [], { readinessProbe: livenessProbe })]).toEqual(['works', 'works'])
+    const hanging = { ...crashed({ exitCode: 137, startedAt: at(923), finishedAt: at(985) }, 990), restartCount: 2 }
+    const scene = { ...stopped(2), pods: { web: podOf('web', hanging, { livenessProbe }) } }
+    expect(judge(snapshotOf(scene)).state).toBe('fails')
+  })
+
   test('before it blames a restarted container: for its next probe, and while its database may start', () => {
     expect(stateOf(stopped(2))).toBe('starting')
     const failingAgain: Scene = { ...stopped(2), objects: withDb, warnings: liveness(1000, 7), now: 1005 }
