@@ -23,6 +23,8 @@ export interface AppProblem extends Problem {
   readonly isUnknown?: true
   /** It is only advice if the app's own test passes. */
   readonly yieldsToTest?: boolean
+  /** The app needs its object, so a test excuses it only with a check that has run. */
+  readonly isNeeded?: boolean
 }
 
 /** Its message follows the name of its object. */

@@ -231,6 +231,7 @@ function examinePorts(found: Case): UnlocatedProblem | undefined {
     ),
     severity: errorIf(fails),
     yieldsToTest: fails && (!isNeeded || listensElsewhere),
+    isNeeded,
     isPending: !isMisnamed && mayPass(snapshot, closed, fails ? { ...fault, isCurable: true } : doubt),
   }
 }

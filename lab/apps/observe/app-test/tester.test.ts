@@ -190,6 +190,11 @@ test('a pod that listens only on another port fails the app, unless its test pas
   expect(passing?.text).toContain('the program listens on 9')
 })
 
+test('a test of which nothing has run does not excuse a NodePort without a listener', async () => {
+  const { failure } = await up([{ run: 'true' }], { openPorts: [9], isRestore: true })
+  expect(failure).toMatchObject({ code: 'state-unknown', message: expect.stringContaining('leads to no listener') })
+})
+
 test("a submission's test never runs", async () => {
   const { server, requests } = guestbook()
   vi.stubEnv('ANDAMIO_SUBMISSION', '/')

@@ -1,4 +1,5 @@
 /** Runs the test that an app names, once the app is ready, and adds its result to the verdict. */
+import { isError } from '../../../../engine/errors.ts'
 import { commandFor } from '../../../../engine/inventory/command-for.ts'
 import type { Run } from '../../../../engine/play/run/run.ts'
 import { CheckFailed } from '../../../../engine/play/steps/checks.ts'
@@ -75,8 +76,11 @@ export class AppTester {
       passed: checks.filter((_, index) => passed.has(index)).map(showCheck),
       leftOut: leftOut.map(showCheck),
     }
+    const isUntried = passed.size === 0 && !problems.some(isError)
+    const excuse = (problem: AppProblem) =>
+      isUntried && problem.yieldsToTest && problem.isNeeded ? toUnproven(problem, this.#run) : trustTest(problem)
     // What a test that fails has not disproved is its likely cause.
-    const others = problems.some(isFailure) ? verdict.problems : trusting.problems
+    const others = problems.some(isFailure) ? verdict.problems : verdict.problems.map(excuse)
     return { ...judged, verdict: { ...toVerdict(app, [...others, ...problems]), test } }
   }
 
@@ -131,6 +135,12 @@ const toDoubt = (problem: AppProblem, missed: TestCheck, { lab }: Run): AppProbl
   message: `${problem.object} has another answer than the test expects, perhaps because ${showCheck(missed)} was left out`,
   next: `Run the whole test: ${commandFor(lab, 'up')}`,
   severity: 'warning',
+})
+
+const toUnproven = (problem: AppProblem, { lab }: Run): AppProblem => ({
+  ...problem,
+  next: `${problem.next}\nIf the app works all the same, its whole test shows that: ${commandFor(lab, 'up')}`,
+  isUnknown: true,
 })
 
 const trustTest = (problem: AppProblem): AppProblem =>
