@@ -145,14 +145,17 @@ const afterForward = (run: Run): string => `, while ${commandFor(run.lab, 'forwa
 async function listNodePorts(run: Run, snapshot: Snapshot): Promise<readonly Address[]> {
   const ports = listPorts(snapshot)
   if (!ports.some(({ port }) => port.nodePort)) return []
-  const target = pickNode(run)
-  const isNodeDirect = await isNodePortDirect(run, target, snapshot.services)
+  const entry = pickNode(run)
+  const isNodeDirect = await isNodePortDirect(run, entry, snapshot.services)
   const addresses = ports.map(async ({ service, port, scheme, outcome }) => {
     if (!port.nodePort) return []
     const isDirect = isNodeDirect && !bypassesSourceRanges(run, service, port)
-    const [host, condition] = isDirect ? [run.ports.addressOf(target), ''] : [loopback, afterForward(run)]
     const description = serviceName(service)
     const usual = clientPortOf(run, snapshot.services, service, port, isDirect) ?? port.nodePort
+    // With this policy, a node without a pod of the Service drops requests from other machines to its NodePort.
+    const needsPod = isDirect && usual === port.nodePort && service.spec.externalTrafficPolicy === 'Local'
+    const target = (needsPod && endpointsOf(service, snapshot.pods)[0]?.spec.nodeName) || entry
+    const [host, condition] = isDirect ? [run.ports.addressOf(target), ''] : [loopback, afterForward(run)]
     const leadsHere = (forward: ClientPort) =>
       forward.port === port.nodePort || (forward.target === service.spec.clusterIP && forward.port === port.port)
     return {
@@ -204,7 +207,7 @@ async function listIngresses(run: Run, snapshot: Snapshot): Promise<readonly Add
   return addresses
 }
 
-function browserUrlOf({ host = 'localhost', path = '' }: Route, web: WebAccess): string | undefined {
+export function browserUrlOf({ host = 'localhost', path = '' }: Route, web: WebAccess): string | undefined {
   if (host === 'localhost') return `http://localhost:${web.port}${path}`
   // A single label would be taken for a name in the lab's domain.
   return host.includes('.') ? `${toBrowserUrl(host, web)}${path}` : undefined

@@ -69,7 +69,7 @@ async function perform(step: Step, { change, answer = 200, isSilent, services = 
     ending: new Ending(run),
     ports: {
       hasOwnAddress: () => !isForwarded,
-      addressOf: () => '192.0.2.1',
+      addressOf: (host: string) => (host === 'cp' ? '192.0.2.1' : '192.0.2.2'),
       connect: async () => connect(port, '127.0.0.1'),
       tunnel: async (_: string, __: number, address: string) =>
         address === clusterIP ? connect(port, '127.0.0.1') : Promise.reject(new Error('refused')),
@@ -162,6 +162,11 @@ test('up prints the numbers under which forward opens two LoadBalancers with the
     event.type === 'notice' && event.entry?.kind === 'summary' ? event.text : [],
   )
   expect(summary.join()).toMatch(/127.0.0.1:8080 for default\/first.*127.0.0.1:8081 for default\/second/s)
+})
+
+test('a NodePort with externalTrafficPolicy: Local is printed at the node of its pod', async () => {
+  const change = (lab: FakeLab) => lab.edit('Service', 'web', { spec: { externalTrafficPolicy: 'Local' } })
+  expect((await perform(checkApps(), { change })).text).toContain('http://192.0.2.2:30001')
 })
 
 test('an HTTP port without a NodePort is requested at its cluster IP, and is not printed', async () => {
