@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { chmodSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { hashOfFile } from '../../../engine/archive/hash-of-file.ts'
 import { writeFolder } from '../../../engine/testing/scratch.ts'
 import { findRelease, installRelease } from './renderers.ts'
@@ -19,6 +19,7 @@ test('names the archives as the projects publish them', () => {
 })
 
 async function serveRelease() {
+  vi.stubEnv('ANDAMIO_DOWNLOADS', 'on')
   const member = 'linux-amd64/helm'
   const folder = writeFolder({ [member]: '#!/bin/sh\necho runs' })
   chmodSync(join(folder, member), 0o755)
@@ -36,6 +37,15 @@ test('downloads a program once', async () => {
   await install()
   expect(execFileSync(await install(), { encoding: 'utf8' })).toBe('runs\n')
   expect(messages).toEqual([`Downloading ${release.url}`])
+})
+
+test('with ANDAMIO_DOWNLOADS=off, only a program in the cache is used', async () => {
+  useEmptyCache()
+  const release = await serveRelease()
+  const cached = await installRelease(release)
+  vi.stubEnv('ANDAMIO_DOWNLOADS', 'off')
+  expect(await installRelease(release)).toBe(cached)
+  await expect(installRelease({ ...release, name: 'kustomize' })).rejects.toThrow('ANDAMIO_DOWNLOADS is off')
 })
 
 test('keeps nothing of a download that fails or has another checksum', async () => {

@@ -5,6 +5,7 @@ import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { hashOfFile } from '../../../engine/archive/hash-of-file.ts'
 import { downloadFile } from '../../../engine/connection/download.ts'
+import { areDownloadsOff } from '../../../engine/connection/downloads-setting.ts'
 import { lastLines } from '../../../engine/connection/failures.ts'
 import { AndamioError, usageError } from '../../../engine/errors.ts'
 import type { Failure } from '../../../engine/report/events.ts'
@@ -111,6 +112,12 @@ export async function downloadInto(
 
 export function installRelease({ name, url, sha256, member }: Release, progress?: Progress): Promise<string> {
   return cacheFile(`renderers/${name}-${sha256.slice(0, 16)}`, async scratch => {
+    if (areDownloadsOff())
+      throw new AndamioError({
+        code: 'tool-missing',
+        message: `${name} is not installed, and ANDAMIO_DOWNLOADS is off`,
+        next: `Unset that variable, or put ${name} ${renderers[name].minimumMajor} or newer in your PATH.`,
+      })
     progress?.(`Downloading ${url}`)
     const archive = await downloadInto(scratch, url, AbortSignal.timeout(timeoutSeconds * 1000)).catch(
       (error: Error) => {
