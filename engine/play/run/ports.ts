@@ -142,8 +142,9 @@ export class Ports {
     port: number,
     onFailure?: (error: Error) => void,
     signal?: AbortSignal,
+    join: typeof relay = relay,
   ): Promise<SocketAddress> {
-    return this.forwardTo(localPort, () => this.connectOnce(target, port), onFailure, signal)
+    return this.forwardTo(localPort, () => this.connectOnce(target, port), onFailure, signal, join)
   }
 
   /** Like `forward`, but `open` makes the connection for each client. */
@@ -152,12 +153,13 @@ export class Ports {
     open: () => Promise<Duplex>,
     onFailure?: (error: Error) => void,
     signal?: AbortSignal,
+    join: typeof relay = relay,
   ): Promise<SocketAddress> {
     const accept = (client: Socket): void => {
       this.#clients.add(client)
       client.on('error', () => client.destroy()).on('close', () => this.#clients.delete(client))
       open().then(
-        remote => relay(client, remote),
+        remote => join(client, remote),
         error => {
           client.destroy()
           onFailure?.(error)

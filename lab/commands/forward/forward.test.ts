@@ -1,9 +1,11 @@
+import { execFile } from 'node:child_process'
 import { type AddressInfo, connect, createServer, type ListenOptions, Server } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { text } from 'node:stream/consumers'
+import { promisify } from 'node:util'
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { sshEndpoint } from '../../../engine/connection/testing/endpoint.ts'
-import { listen } from '../../../engine/connection/testing/http.ts'
+import { listen, serve } from '../../../engine/connection/testing/http.ts'
 import { findFreePort } from '../../../engine/connection/testing/port.ts'
 import { inventoryView } from '../../../engine/play/roles/role.ts'
 import { loopback, Ports } from '../../../engine/play/run/ports.ts'
@@ -18,7 +20,7 @@ import { hasIngress, type Listening, listenForBrowsers } from '../../daemons/bac
 import { findLocalPort, findWebAccess } from '../../daemons/open-forwards.ts'
 import { clientPortOf } from '../../inventory/client-ports.ts'
 import { providerFor } from '../../inventory/providers.ts'
-import { forward, needAnyHost } from './forward.ts'
+import { forward, needAnyHost, relayExceptKubectl } from './forward.ts'
 import { LabWatch } from './lab-watch.ts'
 
 vi.mock('../../inventory/providers.ts')
@@ -280,3 +282,16 @@ test('opens a LoadBalancer at its own port, and gives the next number to a later
   const { forwards, taken } = listening()
   expect([...forwards, ...taken].map(({ localPort }) => localPort)).toEqual(expect.arrayContaining(printed))
 })
+
+test.runIf(needs('kubectl'))(
+  'a kubectl without a kubeconfig learns that, while other clients reach the app',
+  async () => {
+    const app = new URL(await serve((_, response) => response.end('shop')))
+    const join = relayExceptKubectl('use env')
+    const port = await listen(createServer(client => join(client, connect(Number(app.port), loopback))))
+    const url = `http://${loopback}:${port}`
+    expect(await (await fetch(`${url}/api`)).text()).toBe('shop')
+    const flags = [`--server=${url}`, '--kubeconfig=/dev/null', `--cache-dir=${writeFolder()}`]
+    await expect(promisify(execFile)('kubectl', [...flags, 'get', 'pods'])).rejects.toThrow(/no kubeconfig.*use env/)
+  },
+)

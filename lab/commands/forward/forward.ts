@@ -6,7 +6,7 @@ import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { loadExistingCa } from '../../../engine/pki/authority.ts'
 import { adviseUp } from '../../../engine/play/context.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
-import { loopback, toUnprivilegedPort } from '../../../engine/play/run/ports.ts'
+import { loopback, relay, toUnprivilegedPort } from '../../../engine/play/run/ports.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { didYouMean } from '../../../engine/suggest.ts'
@@ -36,6 +36,7 @@ import {
   serviceName,
   usageHints,
 } from '../../inventory/client-ports.ts'
+import { envCommand } from '../../inventory/selected-inventory.ts'
 import { toBrowserUrl, type WebAccess } from '../../inventory/web-names.ts'
 import { LabWatch } from './lab-watch.ts'
 import { createWebProxy, type Ingress } from './web-proxy.ts'
@@ -66,7 +67,7 @@ export function forward(args: readonly string[] = [], { skipTaken = false, pollS
       const watch = await watchLab(run)
       let wanted = listForwards(run, specs, watch)
       if (wanted.length === 0 && watch.services && !skipTaken)
-        throw usageError({ message: 'The lab has no NodePort', next: 'Specify a port, such as 8080:default/web:80.' })
+        throw usageError({ message: 'The lab has no NodePort', next: 'Specify a port, such as 9000:default/web:80.' })
       const listeners = new Listeners(run, watch)
       const needsApi = isAll || specs.some(isService)
       async function listen(onTaken?: OnTaken): Promise<Listening> {
@@ -238,10 +239,27 @@ class Listeners {
       this.#run.emit({ type: 'notice', level: 'warning', text: `No connection to ${describe(one)}: ${message}` })
     }
     const listener = new AbortController()
-    await this.#run.ports.forward(one.localPort, one.target, one.port, warn, listener.signal)
+    const join = one.localPort === kubectlPort ? relayExceptKubectl(envCommand(this.#run.lab)) : relay
+    await this.#run.ports.forward(one.localPort, one.target, one.port, warn, listener.signal, join)
     this.#open.set(keyOf(one), listener)
   }
 }
+
+/** Where a kubectl without a kubeconfig looks for the API server. */
+const kubectlPort = 8080
+
+/** Tells such a kubectl what it lacks. Of an app's 404, it would report that its resource does not exist. */
+export const relayExceptKubectl =
+  (command: string): typeof relay =>
+  (client, remote) => {
+    relay(client, remote)
+    client.prependOnceListener('data', chunk => {
+      if (!/^GET \/(api|openapi|version).*^User-Agent: kubectl/ms.test(String(chunk))) return
+      const text = `kubectl has no kubeconfig, and has reached \`andamio forward\`. First run: ${command}`
+      remote.unpipe(client)
+      client.end(`HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n${text}`)
+    })
+  }
 
 const keyOf = ({ localPort, target, port }: Forward): string => `${localPort} ${target} ${port}`
 
