@@ -273,7 +273,16 @@ function describeConflicts(conflicts: readonly Conflict[]): readonly Failure[] {
       message: `${ownerName(first)} and ${ownerName(second)} both declare ${second.id}`,
       place: second.place,
       cause: `It is also at ${first.place}.`,
-      next: `Remove or rename one of the two${second.ref.namespace ? ', or give each app its own `namespace:`' : ''}.`,
+      next: `Remove or rename one of the two${adviseOnNamespace(first, second)}.`,
     }
   })
+}
+
+function adviseOnNamespace(first: Declared, second: Declared): string {
+  if (!second.ref.namespace) return ''
+  const namesNamespace = ({ bundle, place }: Declared) =>
+    bundle.documents.some(document => document.place === place && document.object.metadata.namespace)
+  return [first, second].every(namesNamespace)
+    ? ", or change the namespace in its file, which an app's `namespace:` does not override"
+    : ', or give each app its own `namespace:`'
 }
