@@ -2,7 +2,6 @@
 import { isError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { defineStep, type Step, withPlay } from '../../../engine/play/plays/step.ts'
-import { loopback } from '../../../engine/play/run/ports.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import type { Service } from '../../../kube/api/objects.ts'
@@ -12,11 +11,11 @@ import { servicesOf } from '../../../kube/manifest/judge/snapshot.ts'
 import { toError, toJson, type Verdict } from '../../../kube/manifest/judge/verdict.ts'
 import { requiresApp } from '../../../kube/manifest/pipeline.ts'
 import { manifests } from '../../../roles/manifests/role.ts'
-import { serviceName } from '../../inventory/client-ports.ts'
 import { ranks, suggestForward } from '../../steps/access/what-now.ts'
 import { type AppPort, listPorts, type Response } from '../observe/addresses.ts'
 import { summarizeTests } from '../observe/app-test/summary.ts'
 import { awaitVerdicts, type Judged } from '../observe/await-verdicts.ts'
+import { forwardByName } from './planned-addresses.ts'
 
 const title = 'Check the apps'
 
@@ -127,6 +126,7 @@ function describeBest(best: Response, others: readonly Response[]): string {
 function describeForward(run: Run, service: Service, ports: readonly AppPort[]): readonly string[] {
   const first = ports.find(port => port.service === service)
   if (!first || (service.spec.clusterIP ?? 'None') === 'None') return []
-  const command = commandFor(run.lab, 'forward', `8080:${serviceName(service)}:${first.port.port}`)
-  return [`${first.scheme ? `${first.scheme}://` : ''}${loopback}:8080, after: ${command}`]
+  return forwardByName(run, [{ service, port: first.port.port }]).map(
+    ({ address, command }) => `${first.scheme ? `${first.scheme}://` : ''}${address}, after: ${command}`,
+  )
 }

@@ -2,6 +2,7 @@ import { Writable } from 'node:stream'
 import { type ExitCode, usageError } from '../../../engine/errors.ts'
 import type { Options } from '../../../engine/play/arguments/options.ts'
 import type { Step } from '../../../engine/play/plays/step.ts'
+import { describeWaysIn } from '../../apps/deploy/planned-addresses.ts'
 import { checkApps } from '../../apps/deploy/report.ts'
 import { remindOfDefects } from '../../migrations/06-known-defects.ts'
 import { whatNow } from '../../steps/access/what-now.ts'
@@ -26,7 +27,7 @@ export async function up(call: Call): Promise<ExitCode> {
 /** The playbook's steps, between the reminders and the verdict on the apps. */
 async function listSteps({ options, stepsFor }: LabContext): Promise<readonly Step[]> {
   const update = options.extra.update ? [requestUpdate(options)] : []
-  const ending = [whatNow(options), checkApps()]
+  const ending = [whatNow(options), describeWaysIn(), checkApps()]
   return options.values.app === undefined
     ? [remindOfDrill(), ...update, ...(await stepsFor('build')), remindOfDefects(), ...ending]
     : [...(await stepsFor(options.extra.watch ? 'watch' : 'app')), ...ending]
