@@ -1,6 +1,7 @@
 // The rule of consent: how `--check`, `--yes` and a missing terminal answer a question. Every question goes through it.
 import { AndamioError, usageError } from '../../errors.ts'
 import type { Failure } from '../../report/events.ts'
+import { printable } from '../../report/text.ts'
 import { RunStopped } from '../ending/stop.ts'
 import { hasTerminal, isYes, promptUser } from './prompt.ts'
 
@@ -76,12 +77,11 @@ export async function confirm({ options, signal }: Asker, question: Question): P
   return isYes(await ask(`${prompt} (yes/no) `))
 }
 
-/** Throws unless the answer is yes. `declined` says what a no leaves undone; its default code is `not-confirmed`. */
-export async function requireConsent(
-  asker: Asker,
-  question: Question,
-  declined: Omit<Failure, 'code'> & Partial<Pick<Failure, 'code'>>,
-): Promise<void> {
+/** Says what a missing answer leaves undone. Its default code is `not-confirmed`. */
+type Declined = Omit<Failure, 'code'> & Partial<Pick<Failure, 'code'>>
+
+/** Throws unless the answer is yes. */
+export async function requireConsent(asker: Asker, question: Question, declined: Declined): Promise<void> {
   const failure = { code: 'not-confirmed', ...declined }
   const isAccepted = await confirm(asker, question).catch((error: unknown) => {
     // A run reports an interrupt itself.
@@ -89,6 +89,44 @@ export async function requireConsent(
     throw new AndamioError(failure, error.exit)
   })
   if (!isAccepted) throw usageError(failure)
+}
+
+export interface Choice<T> {
+  readonly text: string
+  /** The first is the default. */
+  readonly options: readonly { readonly text: string; readonly value: T }[]
+  /** For an answer that is no number. If `parse` throws an error for users, the question is asked again. */
+  readonly otherwise?: { readonly text: string; parse(line: string): T }
+}
+
+/** For a command without a run. Only a person can choose, so the result is undefined without a terminal. */
+export async function choose<T>(
+  { text, options, otherwise }: Choice<T>,
+  interrupted: Declined,
+): Promise<T | undefined> {
+  if (decide({}, 'offer') !== 'ask') return undefined
+  const items = [
+    ...options.map((option, index) => `${index + 1}) ${option.text}`),
+    ...(otherwise ? [otherwise.text] : []),
+  ]
+  let preface = ['', text, ...items.map(item => `  ${item}`)].map(line => printable(line)).join('\n')
+  for (;;) {
+    const answer = await promptUser(`${preface}\nYour choice (1): `, new AbortController().signal).catch(error => {
+      throw error instanceof RunStopped
+        ? new AndamioError({ code: 'not-confirmed', ...interrupted }, error.exit)
+        : error
+    })
+    const isNumber = /^\s*\d*\s*$/.test(answer)
+    const option = isNumber ? options[Number(answer.trim() || 1) - 1] : undefined
+    if (option) return option.value
+    preface = `Type a number from 1 to ${options.length}.`
+    try {
+      if (otherwise && !isNumber) return otherwise.parse(answer)
+    } catch (error) {
+      if (!(error instanceof AndamioError)) throw error
+      preface = `${error.failure.message}. ${error.failure.next}`
+    }
+  }
 }
 
 export const labNamePrompt = (name: string): string => `Type the lab's name, ${name}, to go on: `

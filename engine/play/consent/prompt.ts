@@ -1,6 +1,7 @@
 import { channel } from 'node:diagnostics_channel'
+import { on } from 'node:events'
 import { openSync } from 'node:fs'
-import { createInterface } from 'node:readline/promises'
+import { createInterface, type Interface } from 'node:readline/promises'
 import { Writable } from 'node:stream'
 import { ReadStream, WriteStream } from 'node:tty'
 import { exitCode, usageError } from '../../errors.ts'
@@ -50,7 +51,7 @@ export async function promptFor(question: string, { echo }: { echo: boolean }, s
       if (signal.aborted) terminal.close()
     })
     closed.catch(() => undefined)
-    const typed = terminal.question(question).catch(() => closed)
+    const typed = (echo ? askWithContinuation(terminal, question) : terminal.question(question)).catch(() => closed)
     const answer = await Promise.race([typed, closed])
     answered = true
     return answer
@@ -58,6 +59,14 @@ export async function promptFor(question: string, { echo }: { echo: boolean }, s
     terminal.close()
     prompting.publish(false)
   }
+}
+
+/** As in a shell, a backslash continues the line. The rest of a pasted command would otherwise reach the next reader. */
+async function askWithContinuation(terminal: Interface, question: string): Promise<string> {
+  const lines = on(terminal, 'line')
+  let answer = await terminal.question(question)
+  while (/\\ *$/.test(answer)) answer = `${answer.trimEnd()}\n${(await lines.next()).value}`
+  return answer
 }
 
 export const hasTerminal = (): boolean => Boolean(process.stdin.isTTY)
