@@ -15,6 +15,8 @@ export type GuessKind =
   | 'failed-download'
   | 'alternative'
   | 'left-out'
+  /** A manifest that has an object which the app needs. */
+  | 'added-file'
   | 'joined-folders'
   | 'variant'
   | 'nfs-variant'

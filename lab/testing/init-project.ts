@@ -18,11 +18,11 @@ export function useInit(): void {
   })
 }
 
-export async function init(files: Files) {
+export async function init(files: Files, ...flags: readonly string[]) {
   const { folder, up } = writeLabProject(files)
   const file = join(folder, 'andamio.yaml')
-  expect(await callCommand('init', [folder, '--from', 'single', '--out', file])).toBe(0)
+  expect(await callCommand('init', [folder, '--from', 'single', '--out', file, ...flags])).toBe(0)
   const text = readFileSync(file, 'utf8')
   const [entry = {}] = Object.values<Record<string, unknown>>(parse(text).apps)
-  return { text, entry, up, warnings: vi.mocked(console.error).mock.calls.join('\n') }
+  return { folder, text, entry, up, warnings: vi.mocked(console.error).mock.calls.join('\n') }
 }

@@ -17,6 +17,7 @@ import { type AnySystem, systemsFact, systemsOf } from '../../../kube/systems/sy
 import { platformOf } from '../../../roles/images/role.ts'
 import { labObjects } from '../../../roles/manifests/role.ts'
 import { systems } from '../../inventory/lab-systems.ts'
+import { recordedView } from '../../inventory/recorded-view.ts'
 import * as roles from '../../inventory/roles.ts'
 import type { App } from '../read/app.ts'
 import type { BuildOf } from '../read/dockerfile.ts'
@@ -81,11 +82,22 @@ export function checkFiles(
   }
 }
 
+/** The findings on the apps' objects, without the time that it takes to hash their build contexts. */
+export function lintApps(lab: LabHosts, apps: readonly App[]): readonly Finding[] {
+  const known = [...systems, ...apps.map(({ system }) => system)]
+  return lintOwnObjects(labObjects(inventoryView(lab, 'lab', { [systemsFact]: known })), {
+    lab,
+    apps,
+    known,
+    app: undefined,
+  })
+}
+
 /** The shipped systems are skipped to save time: their tests lint them. */
 function lintOwnObjects(catalog: Catalog, { lab, apps, known, app }: Files): readonly Finding[] {
   const names = app ? [app] : known.filter(system => !systems.includes(system)).map(({ name }) => name)
   const own = catalog.objects.filter(({ bundle }) => names.includes(bundle.system ?? ''))
-  const kubernetesVersion = desiredVersion(inventoryView(lab, ''))
+  const kubernetesVersion = desiredVersion(recordedView(lab))
   const appNames = Object.keys(lab.apps ?? {})
   const findings = lint(catalog, own, {
     kubernetesVersion,

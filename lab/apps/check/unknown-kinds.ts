@@ -56,6 +56,7 @@ export function findUnknownKinds(
           )
         : adviseOnVersion(declared, catalog),
       severity: 'error',
+      ...(needsOperator(declared) && { omit: [...new Set(kinds.map(({ kind }) => kind))] }),
       isResolved: async reader => (await Promise.all(kinds.map(kind => isServed(reader, kind)))).every(Boolean),
     }
   })

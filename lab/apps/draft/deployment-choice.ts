@@ -7,7 +7,7 @@ import type { Failure } from '../../../engine/report/events.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { isFolder } from '../../../kube/images/context.ts'
 import { indexBy } from '../../../kube/manifest/catalog.ts'
-import { findBases } from '../../../kube/manifest/read/files.ts'
+import { findBases, readManifestFile } from '../../../kube/manifest/read/files.ts'
 import { findSubcharts } from '../../../kube/manifest/read/helm.ts'
 import type { ParsedObject } from '../../../kube/manifest/read/parsed.ts'
 import { isDownloadFailure, type Progress } from '../../../kube/manifest/read/renderers.ts'
@@ -24,10 +24,11 @@ import {
 import type { Deployment } from '../read/manifest-search.ts'
 import { filesAt, identify, objectsIn } from '../read/manifest-search.ts'
 import { isInside } from '../read/project.ts'
+import { isOmittedBy } from '../read/secrets-and-configmaps.ts'
+import { type Answer, answersOf } from './answers.ts'
 import { findInstall, type Install } from './helm-installs.ts'
-import { leaveOutUnapplied } from './unapplied-manifests.ts'
-import { findUnlisted } from './unlisted-manifests.ts'
-import type { ReportGuess } from './wording.ts'
+import { leaveOutOtherExercises } from './other-exercises.ts'
+import { findUnlisted } from './spare-manifests.ts'
 import { chooseVariants, type Variant, type VariantChoice } from './workload-variants.ts'
 
 export interface Candidate {
@@ -50,8 +51,14 @@ export interface Part extends Candidate {
   /** What the entry deploys: one variant of each workload, and the files that a kustomization needs beside it. */
   readonly written: Deployment
   readonly variants?: VariantChoice
-  /** Manifests in the chosen folders that are not deployed. */
+  /** Manifests that are not deployed: in the chosen folders, and for the first part also elsewhere. */
   readonly leftOut: readonly string[]
+  /** Files that are deployed besides, each with the object for which it was added. */
+  readonly added?: readonly { readonly file: string; readonly has: string }[]
+  /** For plain manifests and kustomizations. That of a chart is in `install`. */
+  readonly namespace?: string | undefined
+  /** What the user leaves out, as in `omit`. */
+  readonly omitted?: readonly string[]
 }
 
 export interface Project {
@@ -61,7 +68,8 @@ export interface Project {
   /** Turns any text into the name of an app. */
   nameApp(text: string): string
   readonly progress: Progress
-  readonly guess: ReportGuess
+  /** How the user installs a chart, by its folder. */
+  readonly installs: ReadonlyMap<string, Install>
 }
 
 export interface Choice {
@@ -96,18 +104,18 @@ export async function chooseParts(project: Project, choices: readonly Deployment
 }
 
 export async function refinePart(project: Project, candidate: Candidate, applied: Applied): Promise<Part> {
-  const { deployment, name, objects } = candidate
+  const { deployment, name } = candidate
   if ('chart' in deployment || !isValid(candidate)) return { ...candidate, written: deployment, leftOut: [] }
-  const { manifests, leftOut: unapplied } = leaveOutUnapplied(
+  const { manifests, leftOut: unapplied } = leaveOutOtherExercises(
     project.root,
     deployment.manifests,
     applied,
     project.dockerfiles,
   )
   const variants = chooseVariants(manifests, project.dockerfiles)
-  const { added, leftOut } = findUnlisted(manifests, objects, applied.paths)
-  if (!variants && added.length + unapplied.length === 0) return { ...candidate, written: deployment, leftOut }
-  const written = { manifests: variants?.manifests ?? [...manifests, ...added] }
+  const leftOut = findUnlisted(manifests)
+  if (!variants && unapplied.length === 0) return { ...candidate, written: deployment, leftOut }
+  const written = { manifests: variants?.manifests ?? manifests }
   const reading = await read(project, written, name)
   const others = variants?.groups.flatMap(group => group.others) ?? []
   const isAmong = (list: readonly Variant[], object: AnyObject) =>
@@ -125,6 +133,26 @@ export async function refinePart(project: Project, candidate: Candidate, applied
   }
 }
 
+export async function revisePart(project: Project, part: Part, answers: readonly Answer[]): Promise<Part> {
+  const { deployment, name } = part
+  const answer = answersOf(answers, 'install').findLast(
+    ({ chart }) => 'chart' in deployment && chart === deployment.chart,
+  )
+  const { namespace } = answersOf(answers, 'namespace').find(({ app }) => app === name) ?? {}
+  const known = answer?.install ?? part.install
+  const install = known && namespace ? { ...known, fields: { ...known.fields, namespace } } : known
+  const reading =
+    'chart' in deployment && install && install !== part.install
+      ? await read({ ...project, installs: new Map([[deployment.chart, install]]) }, deployment, name)
+      : { ...part, namespace }
+  const added = answersOf(answers, 'add').filter(({ app }) => app === name)
+  const omitted = answersOf(answers, 'omit').flatMap(({ app, patterns }) => (app === name ? patterns : []))
+  const documents = [...reading.documents, ...added.flatMap(({ file }) => readManifestFile(file).objects)].filter(
+    ({ object }) => !omitted.some(pattern => isOmittedBy(pattern, object)),
+  )
+  return { ...part, ...reading, documents, objects: documents.map(({ object }) => object), added, omitted }
+}
+
 function listUnreadable(candidates: readonly Candidate[], chosen: readonly Candidate[]): readonly Candidate[] {
   // A chart that is not rendered shows none of its images.
   const mayWin = (other: Candidate) => 'chart' in other.deployment || countBuilds([other]) >= countBuilds(chosen)
@@ -132,11 +160,12 @@ function listUnreadable(candidates: readonly Candidate[], chosen: readonly Candi
 }
 
 async function read(
-  { root, dockerfiles, progress }: Project,
+  { root, dockerfiles, progress, installs }: Project,
   deployment: Deployment,
   name: string,
 ): Promise<Candidate> {
-  const install = 'chart' in deployment ? findInstall(root, deployment.chart) : undefined
+  const install =
+    'chart' in deployment ? (installs.get(deployment.chart) ?? findInstall(root, deployment.chart)) : undefined
   const reading = await readObjects(name, { ...deployment, ...install?.fields }, progress)
   // Each further attempt would run into the same limit.
   const refusal = reading.mistakes.find(({ code }) => code === 'submission-refused')

@@ -1,26 +1,19 @@
-/** Reads how a project installs its chart: with Skaffold or Argo CD, or by a command in a workflow, script or README. */
+/** Reads how Skaffold or Argo CD installs the chart of a project, and finds its values files. */
 import { basename, dirname, relative, resolve } from 'node:path'
-import { parseArgs } from 'node:util'
 import type { AppEntry } from '../../../engine/inventory/app-entry.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
-import {
-  type Command,
-  constantOf,
-  findCommands,
-  itemsAt,
-  readDocuments,
-  readOrEmpty,
-  textAt,
-} from '../read/declared-builds.ts'
+import { constantOf, itemsAt, readDocuments, readOrEmpty, textAt } from '../read/declared-builds.ts'
 import { forEnvironment, forLabs } from '../read/manifest-search.ts'
 import { isInside, listProjectFiles } from '../read/project.ts'
 
 export interface Install {
-  readonly fields: Pick<AppEntry, 'release' | 'namespace' | 'valuesFiles'>
+  readonly fields: Pick<AppEntry, 'release' | 'namespace' | 'valuesFiles' | 'values'>
   /** Other values files that may be meant. */
   readonly alternatives: readonly (readonly string[])[]
   /** What the declaration has and `fields` lacks: files that the project does not have, and the keys of `--set`. */
   readonly leftOut: readonly string[]
+  /** It comes from the user's own command, and is no guess. */
+  readonly isGiven?: true
 }
 
 /** As it is written. Its paths are relative to one of `folders`. */
@@ -38,7 +31,6 @@ export function findInstall(root: string, chart: string): Install {
   const files = listProjectFiles(root)
   const declarations = [
     ...files.filter(file => /skaffold[^/]*\.ya?ml$/.test(file)).flatMap(readSkaffold),
-    ...findCommands(root, files, /\bhelm3?(?= [^\n;&|`]{0,200}\b(?:install|upgrade) )/).map(readCommand),
     ...files.filter(file => /argo.*\.ya?ml$/i.test(relative(root, file))).flatMap(file => readArgo(file, root)),
   ]
   const installs = declarations
@@ -65,6 +57,13 @@ function listValuesFiles(root: string, chart: string, files: readonly string[]):
   return files
     .filter(file => /\.ya?ml$/.test(file) && file !== resolve(chart, 'values.yaml') && isNamedSo(file))
     .filter(file => !foreign.some(folder => isInside(file, folder)) && !/^apiVersion:/m.test(readOrEmpty(file)))
+    .filter(file => isInside(file, chart) || fitsDefaults(file, resolve(chart, 'values.yaml')))
+}
+
+/** A project may also keep the values of others' charts, which have mostly other keys. */
+function fitsDefaults(file: string, defaults: string): boolean {
+  const [keys = [], known = []] = [file, defaults].map(path => Object.keys(readDocuments(path)[0] ?? {}))
+  return known.length === 0 || keys.filter(key => known.includes(key)).length * 2 >= keys.length
 }
 
 type Resolved = Omit<Install, 'alternatives'>
@@ -80,6 +79,10 @@ function rank({ fields, leftOut }: Resolved, root: string): number {
   return environment * 4 + Number(!fields.release) * 2 + Number(leftOut.length > 0)
 }
 
+/** Undefined for a variable, a placeholder, and whatever else cannot name a release or a namespace. */
+export const toName = (value: unknown): string | undefined =>
+  /^[a-z0-9]([a-z0-9-]{0,51}[a-z0-9])?$/.exec(constantOf(value) ?? '')?.[0]
+
 /** Undefined if it installs another chart. */
 function resolveDeclaration(declaration: Declaration, chart: string, files: readonly string[]): Resolved | undefined {
   const folder = declaration.folders.find(each => declaration.chart && resolve(each, declaration.chart) === chart)
@@ -89,9 +92,7 @@ function resolveDeclaration(declaration: Declaration, chart: string, files: read
     .filter(isPresent)
     .map(path => resolve(folder, path))
     .filter((path, index) => index > 0 || path !== resolve(chart, 'values.yaml'))
-  const [release, namespace] = [declaration.release, declaration.namespace].map(
-    value => /^[a-z0-9]([a-z0-9-]{0,51}[a-z0-9])?$/.exec(constantOf(value) ?? '')?.[0],
-  )
+  const [release, namespace] = [declaration.release, declaration.namespace].map(toName)
   return {
     fields: {
       ...(release && { release }),
@@ -135,30 +136,3 @@ const readArgo = (file: string, root: string): readonly Declaration[] =>
       ],
     }
   })
-
-const setFlags = ['set', 'set-string', 'set-file', 'set-json', 'set-literal']
-const otherFlags = ['name', 'version', 'timeout', 'kube-context', 'kubeconfig', 'history-max', 'description']
-const withValue = { type: 'string', multiple: true } as const
-const options = {
-  ...Object.fromEntries([...setFlags, ...otherFlags].map(flag => [flag, withValue])),
-  namespace: { ...withValue, short: 'n' },
-  values: { ...withValue, short: 'f' },
-}
-
-function readCommand({ expanded, folders }: Command): Declaration {
-  const {
-    values,
-    positionals: [, ...positionals],
-  } = parseArgs({ args: [...expanded], options, strict: false })
-  const listOf = (flag: string) => [values[flag] ?? []].flat().flatMap(value => String(value).split(','))
-  // Helm 2 has `--name`, and `--generate-name` needs none.
-  const [release, chart] = positionals.length > 1 ? positionals : [listOf('name')[0], positionals[0]]
-  return {
-    folders,
-    chart,
-    release,
-    namespace: listOf('namespace').at(-1),
-    valuesFiles: listOf('values'),
-    keys: setFlags.flatMap(listOf).flatMap(pair => /^([^=]+)=/.exec(pair)?.[1] ?? []),
-  }
-}

@@ -17,10 +17,9 @@ import {
   selectNodes,
   startsPods,
 } from '../check/scheduling.ts'
+import type { Draft, LabAddresses } from './draft.ts'
 import { parseDraft } from './drafted-inventory.ts'
-import type { Draft } from './entries.ts'
 import { labelWorkers } from './node-labels.ts'
-import type { LabAddresses } from './replace-field.ts'
 
 /** The hosts have no addresses yet, so only their names are the lab's own. */
 export function listAddresses(inventory: Document): LabAddresses {

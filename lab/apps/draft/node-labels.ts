@@ -1,7 +1,7 @@
 /** The node labels of the inventory that `init` writes. */
 import { type Document, isMap, isScalar } from 'yaml'
 import { type AnyObject, refOf, showRef } from '../../../kube/api/objects.ts'
-import { podSpecOf, valuesAt } from '../../../kube/manifest/references.ts'
+import { podSpecOf, stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
 import { mappingAt } from '../../../kube/manifest/selectors.ts'
 import { parseLabelsAndTaints } from '../../../kube/nodes/labels.ts'
 import { planNodes } from '../check/resource-requests.ts'
@@ -20,7 +20,7 @@ interface Labelling {
 const builtInLabel = /^((beta\.)?kubernetes\.io\/|node-role\.kubernetes\.io\/(control-plane|master)$|andamio\.dev\/)/
 
 /**
- * Gives the workers the labels that the pods' `nodeSelector` needs. Each selector gets one worker, and then others up to
+ * Gives the workers the labels that the pods' `nodeSelector` or node affinity needs. Each selector gets one worker, and then others up to
  * its number of replicas. Pods with a `hostPath` stay on one, where they share their files.
  */
 export function labelWorkers(inventory: Document, objects: readonly AnyObject[]): Labelling {
@@ -55,7 +55,7 @@ export function labelWorkers(inventory: Document, objects: readonly AnyObject[])
     labels: new Map(labelled.map(({ name, labels }) => [name, labels])),
     warnings: unplaced.map(
       ({ workload, wanted }) =>
-        `no worker is left for ${showRef(refOf(workload))}, whose nodeSelector needs ${showLabels(wanted)}. Add a worker with \`vars: { kubelet: { labels: ${JSON.stringify(wanted)} } }\``,
+        `no worker is left for ${showRef(refOf(workload))}, which needs a node with ${showLabels(wanted)}. Add a worker with \`vars: { kubelet: { labels: ${JSON.stringify(wanted)} } }\``,
     ),
   }
 }
@@ -66,8 +66,14 @@ export const showLabels = (labels: Labels): string =>
     .map(pair => pair.join('='))
     .join(', ')
 
+const requiredTerms = 'affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms'
+
 function findMissingLabels(workload: AnyObject): Labels {
-  const entries = Object.entries(mappingAt(podSpecOf(workload), 'nodeSelector'))
+  const [term] = valuesAt(podSpecOf(workload), requiredTerms)
+  const ofAffinity = valuesAt(term, 'matchExpressions')
+    .filter(rule => stringsAt(rule, 'operator').includes('In'))
+    .map(rule => [stringsAt(rule, 'key').join(), stringsAt(rule, 'values')[0]] as const)
+  const entries = [...ofAffinity, ...Object.entries(mappingAt(podSpecOf(workload), 'nodeSelector'))]
   const labels = Object.fromEntries(
     entries.flatMap(([key, value]) => (typeof value === 'string' && !builtInLabel.test(key) ? [[key, value]] : [])),
   )

@@ -19,9 +19,8 @@ import { formatPath, formatScalar, formatSection } from '../read/entry-yaml.ts'
 import { createFindings } from '../read/project.ts'
 import { planReplacements } from '../read/replace.ts'
 import type { Part } from './deployment-choice.ts'
+import type { LabAddresses } from './draft.ts'
 import type { ReportGuess } from './wording.ts'
-
-export type LabAddresses = Parameters<typeof listAddressUses>[2]
 
 type Proposals = ReadonlyMap<string, readonly Proposal[]>
 

@@ -42,6 +42,7 @@ import {
 } from './prebuild.ts'
 import { createFindings, type Findings, listProjectFiles } from './project.ts'
 import { listPublications } from './publish.ts'
+import { addRemarks } from './remarks.ts'
 import { planReplacements, withPlainTexts } from './replace.ts'
 import { addSecretsAndConfigMaps, listSuppliedFiles, omitObjects } from './secrets-and-configmaps.ts'
 
@@ -184,6 +185,7 @@ async function readApp(
       if (severity === 'warning') findings.warnings.push(`${place}: ${message}`)
       else findings.notes.push(`${place}: ${message}`)
     const { kept, omitted } = omitObjects(all, entry, findings)
+    addRemarks(kept, findings)
     const supplied = await addSecretsAndConfigMaps(kept, entry, resolverIn(base), findings)
     const objects = withPlainTexts(supplied, entry.replace)
     const builds = await planBuilds({ name, entry, base, prebuild }, objects, findings, progress)

@@ -61,6 +61,13 @@ export function proposeBuilds(
     const fitting = dockerfiles.filter(file => imagesOf(file).length === 0 && joined.endsWith(endOf(file)))
     if (fitting.length === 1) matches.set(image, fitting)
   }
+  // Or the image may shorten the middle of its folder's name: `ana/shop_track_api` and `shop-tracking-api`.
+  const endsOf = (name: string) => name.toLowerCase().replace(/[-_].*[-_]/, ' ')
+  for (const { image } of uses.filter(use => !matches.has(use.image))) {
+    const ends = endsOf(basename(repositoryOf(image)))
+    const fitting = dockerfiles.filter(file => imagesOf(file).length === 0 && endsOf(file.name) === ends)
+    if (ends.includes(' ') && fitting.length > 0) matches.set(image, fitting)
+  }
   return new Map(
     uses.flatMap(use => {
       const files = matches.get(use.image)?.toSorted(byLikelihood)

@@ -27,7 +27,7 @@ import {
   matchDockerfiles,
   missingSources,
 } from './dockerfile-matching.ts'
-import { formatImage } from './entry-yaml.ts'
+import { formatImage, formatScalar } from './entry-yaml.ts'
 import { adviseOnScriptBuild, type Prebuild } from './prebuild.ts'
 import type { Findings } from './project.ts'
 import { readEntries } from './project.ts'
@@ -129,7 +129,7 @@ export function checkBuild(
   advise?: (source: string) => string | undefined,
 ): readonly string[] {
   const { folder, dockerfile } = build
-  const alternativeAdvice = `set another \`context\` for ${key} under \`images:\`, or list the image under \`pull:\` instead. If the app does not need its pods, take their files out of \`manifests:\`.`
+  const alternativeAdvice = `set another \`context\` for ${key} under \`images:\`, or write \`pull: [${formatScalar(key)}]\` in place of its build. If the app does not need its pods, take their files out of \`manifests:\`.`
   const invalid = (
     message: string,
     place: string,

@@ -69,7 +69,6 @@ export function findCommands(root: string, files: readonly string[], start: RegE
     const text = readOrEmpty(file)
       .replace(/\\\r?\n/g, ' ')
       .replace(/\$\{\{ *env\.(\w+) *\}\}/g, (_, name) => `\${${name}}`)
-      .replace(/\bhelm3? .*/g, line => line.replace(/<[\w -]+>/g, '$placeholder'))
       .replace(/\b(docker|podman) .*/g, line => line.replace(/<\w([\w -]*\w)?>/g, '$placeholder'))
       .replace(/\$\{\{.*?\}\}/g, '$variable')
     const expand = createExpander(text)

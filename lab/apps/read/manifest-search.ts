@@ -27,9 +27,14 @@ export type Deployment = { readonly manifests: readonly string[] } | { readonly 
 const usualFolder = /k[38]s|kube|manifest|deploy|helm|chart|kustomize|overlays/i
 const unusedFolder = /(^|\/)_?(unused|old|backups?|archived?|deprecated|disabled)(\/|$)/i
 const unusedSuffix = /[._-](unused|old|bak|dead|deprecated|disabled)(\/|$)/i
+const brokenFolder = /(?<![a-z])(broken|troubleshooting)(?![a-z])/i
 const exampleFolder = /(^|[/_ .-])(example|ejemplo|handout)/i
 export const forEnvironment = /overlay|\b(env|prod|stag|test|qa)/i
 export const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
+
+/** Whether a path within a project has the name of something that its author does not deploy. */
+export const isSetAside = (path: string): boolean =>
+  [unusedFolder, unusedSuffix, brokenFolder, exampleFolder].some(pattern => pattern.test(path))
 
 /**
  * The ways to deploy a project, the likeliest first. Charts, overlays of one base, environments, and folders that define
@@ -41,12 +46,16 @@ export const forLabs = /\b(local|lab|minikube|kind|dev|development)\b/i
 export function findDeployments(
   root: string,
   { isNew = false, applied = [] as readonly string[] } = {},
-): { choices: readonly Deployment[]; skipped: readonly string[]; examples: readonly string[] } {
+): { readonly choices: readonly Deployment[] } & Readonly<
+  Record<'skipped' | 'examples' | 'charts', readonly string[]>
+> {
   const all = findSources(root)
   const examples = findExamples(root, all, applied)
+  const isBroken = (path: string) => brokenFolder.test(relative(root, path))
   const isOptional = (path: string) =>
     isComponent(path) ||
     (all.length > 1 && unusedSuffix.test(relative(root, path))) ||
+    (isBroken(path) && !all.every(other => isBroken(other.path))) ||
     examples.some(folder => isInside(path, folder))
   const sources = chooseSources(isNew ? all.filter(({ path }) => !isOptional(path)) : all, root)
   const define = (files: readonly string[]) => (isNew ? withWorkloads(definitionsIn(files)) : definitionsIn(files))
@@ -90,6 +99,7 @@ export function findDeployments(
       .filter(source => !sources.includes(source))
       .flatMap(({ path }) => (path === root ? ownFiles(root).filter(isManifest) : [path])),
     examples,
+    charts: all.flatMap(({ type, path }) => (type === 'chart' ? path : [])),
   }
 }
 

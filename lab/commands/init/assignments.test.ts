@@ -228,17 +228,11 @@ describe.runIf(needs('kustomize'))('manifests beside a kustomization', () => {
     'service.yaml': textOf([service('store')]),
   }
 
-  test('are added if a command applies them', async () => {
-    const { entry, text } = await init({ ...files, 'README.md': 'kubectl apply -k .\nkubectl apply -f service.yaml' })
-    expect(entry.manifests).toEqual(['.', './claim.yaml', './service.yaml'])
-    expect(text).not.toContain('left out')
-  })
-
-  test('are named if nothing refers to them', async () => {
+  test('are added if the app refers to them, and named otherwise', async () => {
     const { entry, text, warnings } = await init(files)
     expect(entry.manifests).toEqual(['.', './claim.yaml'])
     expect(text).toContain('# left out: ./service.yaml')
-    expect(warnings).toContain('./service.yaml is left out, although it has the only Service')
+    expect(warnings).toContain('add ./service.yaml to `manifests`')
   })
 })
 

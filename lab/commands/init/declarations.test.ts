@@ -94,21 +94,10 @@ describe.runIf(needs('helm'))('a chart', () => {
     expect(await plan()).toContain('ConfigMap store/mall-dev')
   })
 
-  test('follows the command for development, and names what it leaves out without its value', async () => {
-    const readme = `helm install db bitnami/mysql -n data
-helm install big ./chart -f chart/values-prod.yaml
-cd chart && helm upgrade --install --timeout 5m mall . \\
-  --namespace=store -f values-dev.yaml -f ../../other.yaml --set password=hunter2`
-    const { entry, text } = await init({ ...project, 'README.md': readme, '../other.yaml': '' })
-    expect(entry).toMatchObject(declared)
-    expect(text).toContain('# or valuesFiles: ./chart/values-prod.yaml\n')
-    expect(text).toContain('# left out: --values ../../other.yaml, --set password\n')
-  })
-
   test('reads its values from a folder with a comma', async () => {
-    const files = Object.entries({ ...project, 'README.md': 'helm install mall ./chart -f chart/values-dev.yaml' })
+    const files = Object.entries(project)
     const { plan } = await init(Object.fromEntries(files.map(([path, text]) => [`Muñoz, Ana/${path}`, text])))
-    expect(await plan()).toContain('ConfigMap default/mall-dev')
+    expect(await plan()).toContain('ConfigMap default/shop-dev')
   })
 
   const withSubchart = (folder: string): Files => ({
@@ -119,7 +108,6 @@ cd chart && helm upgrade --install --timeout 5m mall . \\
   test.each<[string, Files]>([
     ['a subchart beside it', withSubchart('part')],
     ['a subchart in a folder of charts', withSubchart('charts/part')],
-    ['the tag of a built image', { 'deploy.sh': 'helm upgrade --install app ./chart --set image.tag=$TAG' }],
   ])('is no guess for %s', async (_, files) => {
     const chart = { 'chart/Chart.yaml': project['chart/Chart.yaml'], 'chart/templates/pod.yaml': pod('web:1') }
     const { guesses } = await init({ ...chart, Dockerfile: 'FROM scratch', ...files })
@@ -134,8 +122,10 @@ cd chart && helm upgrade --install --timeout 5m mall . \\
     expect(entry).toMatchObject(declared)
   })
 
-  test("that fails without a values file gets Helm's error and that file", async () => {
-    expect((await init(project)).warnings).toMatch(/set mode.*may need valuesFiles: \.\/chart\/values-dev\.yaml/)
+  test("that fails without a values file gets the one for development, or else Helm's error", async () => {
+    expect((await init(project)).entry.valuesFiles).toBe('./chart/values-dev.yaml')
+    const { warnings } = await init({ ...project, 'chart/values-dev.yaml': 'a: b', 'chart/values-prod.yaml': 'a: b' })
+    expect(warnings).toMatch(/set mode.*init --helm/)
   })
 })
 

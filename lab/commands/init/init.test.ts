@@ -244,7 +244,7 @@ it('names a folder that is left out with the only Service of a pod', async () =>
   const service = manifest('Service', 'web', { spec: { selector: { app: 'web' }, ports: [{ port: 80 }] } })
   const files = { 'deployments/a.yaml': deployment({}), 'services/a.yaml': service }
   expect((await init({ ...files, 'deployments/b.yaml': service })).warnings).toBe('')
-  expect((await init(files)).warnings).toContain('./services is left out')
+  expect((await init(files)).warnings).toContain('add ./services/a.yaml to `manifests`')
 })
 
 it('workloads of two kinds with one name and the same pods are alternatives', async () => {

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { needs } from '../../../engine/testing/needs.ts'
 import { deployment, service, textOf } from '../../../kube/manifest/testing/objects.ts'
 import { emptyImage, type Files, manifest, pod } from '../../apps/testing/project.ts'
 import { init, useInit } from '../../testing/init-project.ts'
@@ -53,11 +54,10 @@ describe('a README that applies only web', () => {
     'lesson/Dockerfile.counter': 'FROM scratch\nCOPY gone /\n',
   }
 
-  test('leaves out another exercise and a NetworkPolicy, and says so', async () => {
-    const policy = manifest('NetworkPolicy', 'deny', { spec: { podSelector: {} } }, 'networking.k8s.io/v1')
-    const { text, entry, up, warnings } = await init({ ...project, 'web/policy.yaml': policy })
-    expect([entry.manifests, warnings]).toEqual(['./web/web.yaml', ''])
-    expect(text).toMatch(/# left out: .\/lesson\n +# left out: .\/web\/policy.yaml/)
+  test('leaves out another exercise, and says so', async () => {
+    const { text, entry, up, warnings } = await init(project)
+    expect([entry.manifests, warnings]).toEqual(['./web', ''])
+    expect(text).toContain('# left out: ./lesson\n')
     expect((await up({ entry })).exit).toBe(2)
   })
 
@@ -70,4 +70,36 @@ describe('a README that applies only web', () => {
   ])('keeps a folder if %s', async (_, files) => {
     expect((await init({ ...project, ...files })).entry.manifests).toEqual(['./lesson', './web'])
   })
+})
+
+test('an image that shortens the middle of its folder gets that Dockerfile', async () => {
+  const { entry } = await init({
+    'k8s/a.yaml': pod('ana/shop_track_backend', 'ana/shop_track_frontend'),
+    'shop-tracking-backend/Dockerfile': emptyImage,
+    'shop-tracking-frontend/Dockerfile': emptyImage,
+  })
+  expect(Object.values(entry.images ?? {})).toEqual(['./shop-tracking-backend', './shop-tracking-frontend'])
+})
+
+test('manifests that are broken on purpose are left out, and a Secret from an example is named', async () => {
+  const { entry, up } = await init({
+    'k8s/a.yaml': pod('nginx'),
+    'k8s/alerts.example.yaml': manifest('Secret', 'alerts'),
+    'troubleshooting/broken-manifests/a.yaml': textOf([deployment('crash')]),
+  })
+  expect(entry.manifests).toBe('./k8s')
+  expect(JSON.stringify((await up({ entry })).events)).toMatch(/applies Secret alerts from the example/)
+})
+
+test('a required node affinity gets its label', async () => {
+  const nodeSelectorTerms = [{ matchExpressions: [{ key: 'role', operator: 'In', values: ['database'] }] }]
+  const affinity = { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } } }
+  const { text } = await init({ 'a.yaml': textOf([deployment('db', { pod: { affinity } })]) })
+  expect(text).toMatch(/labels:\s+(\{\s+)?role: database/)
+})
+
+test.runIf(needs('docker-compose'))("the plan repeats that a service has lost Docker's socket", async () => {
+  const proxy = '{ image: traefik, ports: [80], volumes: ["/var/run/docker.sock:/var/run/docker.sock"] }'
+  const { entry, up } = await init({ 'compose.yaml': `services: { proxy: ${proxy} }` })
+  expect((await up({ entry })).advice.join()).toContain("Deployment proxy lacks Docker's socket")
 })

@@ -105,6 +105,8 @@ export interface ComposeProject {
   readonly volumes?: ByName<{ readonly external?: boolean; readonly driver_opts?: object }>
   readonly secrets?: ByName<{ readonly file?: string }>
   readonly configs?: ByName<{ readonly file?: string }>
+  /** What the user has said of services whose programs may end. */
+  readonly runs?: ReadonlyMap<string, 'always' | 'once' | 'never'>
   /** Services that only a profile starts. */
   readonly inactive: readonly string[]
   /** Unset container variables that were replaced by their defaults. */

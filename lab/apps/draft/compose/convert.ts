@@ -4,7 +4,6 @@ import { isDeepStrictEqual } from 'node:util'
 import type { DataEntry, ImageEntry } from '../../../../engine/inventory/app-entry.ts'
 import type { AnyObject } from '../../../../kube/api/objects.ts'
 import type { Container, PodSpec } from '../../../../kube/api/schema.ts'
-import { withField } from '../../../../kube/manifest/normalize.ts'
 import { formatYaml } from '../../../../kube/manifest/read/format.ts'
 import { showPath, visitLeaves } from '../../../../kube/manifest/read/parsed.ts'
 import { containersIn, repositoryOf } from '../../../../kube/systems/images.ts'
@@ -12,13 +11,14 @@ import { readOrEmpty } from '../../read/declared-builds.ts'
 import { isWellKnown } from '../../read/dockerfile-matching.ts'
 import { fillAnnotation, unsavedAnnotation } from '../../read/filled-claims.ts'
 import { listProjectFiles } from '../../read/project.ts'
+import { socketAnnotation } from '../../read/remarks.ts'
 import type { ComposeProject, Mount, Service } from './config.ts'
 import { compact, convertContainer, secondsOf } from './container.ts'
 import { convertDependencies } from './depends-on.ts'
 import { convertBuild, extendImage } from './image.ts'
-import { isJob, warnIfMayExit } from './jobs.ts'
-import { convertMounts, seedVolumes } from './mounts.ts'
-import { convertNetwork, exposeProxiedPorts, findHostUses, isHeadless, listAliases, mentionsHost } from './network.ts'
+import { isJob, mayExit, warnOfExit } from './jobs.ts'
+import { convertMounts, isDockerSocket, seedVolumes } from './mounts.ts'
+import { convertNetwork, exposeProxiedPorts, findHostUses, listAliases, mentionsHost } from './network.ts'
 import { NameAllocator, type ServiceContext } from './scope.ts'
 
 /** Paths are absolute. */
@@ -36,6 +36,8 @@ export interface Conversion {
   readonly warnings: string[]
   /** The warnings of settings that the manifests lack. */
   readonly dropped: string[]
+  /** The services that became Deployments, although their programs may end. */
+  readonly possibleJobs: string[]
 }
 
 const header = '# Written by andamio init'
@@ -54,6 +56,7 @@ export function convertCompose(written: ComposeProject, root: string): Conversio
     configMaps: {},
     forwards: [],
     dropped: [],
+    possibleJobs: [],
     warnings: project.inactive.map(key => `${key}: left out, because COMPOSE_PROFILES does not name its profile`),
   }
   if (project.defaulted.length > 0)
@@ -160,8 +163,8 @@ function convertService(scope: ServiceContext, result: Conversion): readonly Any
     enableServiceLinks: false,
     // The token's mount would be inside Compose's /run/secrets.
     automountServiceAccountToken: service.secrets && false,
-    // A pod can resolve its own hostname before it is ready, and message brokers name their data after it.
-    hostname: replicas === 1 && (isHeadless(service) || service.healthcheck) ? name : undefined,
+    // As under Compose, a server can bind to its own name, and message brokers name their data after it.
+    hostname: replicas === 1 ? name : undefined,
     restartPolicy: isJob(scope) ? 'OnFailure' : undefined,
     terminationGracePeriodSeconds: secondsOf(service.stop_grace_period ?? '10s'),
     initContainers: [...seedVolumes(scope, image, volumeMounts), ...convertDependencies(scope, result)],
@@ -170,7 +173,10 @@ function convertService(scope: ServiceContext, result: Conversion): readonly Any
   })
   const template = { metadata: { labels: { app: name } }, spec: pod }
   if (isJob(scope)) return [define('batch/v1', 'Job', name, { template })]
-  warnIfMayExit(scope)
+  if (mayExit(scope, scope.key)) {
+    warnOfExit(scope)
+    result.possibleJobs.push(scope.key)
+  }
   const network = convertNetwork(scope)
   const localPort = (forward: string) => forward.split(':')[0]
   forwards.push(...network.forwards.filter(forward => !forwards.map(localPort).includes(localPort(forward))))
@@ -184,9 +190,13 @@ function convertService(scope: ServiceContext, result: Conversion): readonly Any
     return !isTaken
   })
   const spec = compact({ replicas, minReadySeconds, strategy, selector: { matchLabels: { app: name } }, template })
-  const annotation = ['metadata', 'annotations', unsavedAnnotation]
+  // The plan repeats what the conversion has lost.
+  const annotations = compact<Record<string, string>>({
+    [unsavedAnnotation]: unsaved.join(',') || undefined,
+    [socketAnnotation]: service.volumes?.find(isDockerSocket)?.target,
+  })
   return [
-    withField(define('apps/v1', 'Deployment', name, spec), annotation, unsaved.join(',') || undefined),
+    { ...define('apps/v1', 'Deployment', name, spec), metadata: compact<AnyObject['metadata']>({ name, annotations }) },
     ...services.map(([alias, spec]) => define('v1', 'Service', alias, spec)),
   ]
 }

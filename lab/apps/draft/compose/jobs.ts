@@ -19,6 +19,7 @@ function hasOwnProgram(scope: ServiceContext, key: string): boolean {
 
 /** Whether the service runs to completion. */
 export function isJob(scope: ServiceContext, key = scope.key): boolean {
+  if (scope.project.runs?.has(key)) return scope.project.runs.get(key) === 'once'
   const { restart, ports, expose, healthcheck, command, entrypoint } = scope.project.services[key] ?? {}
   const conditions = listConditions(scope.project, key)
   if (conditions.length > 0) return conditions.includes('service_completed_successfully')
@@ -32,6 +33,7 @@ export function isJob(scope: ServiceContext, key = scope.key): boolean {
  */
 export function mayExit(scope: ServiceContext, key: string): boolean {
   const { project } = scope
+  if (project.runs?.has(key)) return project.runs.get(key) === 'once'
   const service = project.services[key] ?? {}
   const { restart = 'no', healthcheck, command, entrypoint } = service
   if (/^(always|unless-stopped)$/.test(restart) || healthcheck || listPorts(service).length > 0) return false
@@ -47,10 +49,9 @@ export function mayExit(scope: ServiceContext, key: string): boolean {
   return (hasCommand && isShared) || !dockerfileInfo.instructions.some(({ name }) => name === 'EXPOSE')
 }
 
-/** For a service that becomes a Deployment. */
-export function warnIfMayExit(scope: ServiceContext): void {
+/** For a service that may exit, and becomes a Deployment. */
+export function warnOfExit(scope: ServiceContext): void {
   const { project, service, key, warn } = scope
-  if (!mayExit(scope, key)) return
   const missing = [service.restart === 'no' ? [] : '`restart: "no"`', hasOwnProgram(scope, key) ? [] : 'a `command`']
   const asJob =
     listConditions(project, key).length > 0

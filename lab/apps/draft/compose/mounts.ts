@@ -160,10 +160,11 @@ export function seedVolumes(
   return [{ name: 'fill-volumes', image, command: ['sh', '-ec', script.join('')], volumeMounts }]
 }
 
+export const isDockerSocket = ({ source = '' }: Mount): boolean => /(docker|podman)\.sock$/.test(source)
+
 function convertBind(mount: Mount, scope: ServiceContext): MountResult | typeof intoImage {
   const { source = '', read_only } = mount
-  if (/(docker|podman)\.sock$/.test(source))
-    return 'nodes run containerd and have no Docker socket, so whatever needs it will not work'
+  if (isDockerSocket(mount)) return 'nodes run containerd and have no Docker socket, so whatever needs it will not work'
   // One service may only read what another one writes.
   const hasWriter = Object.values(scope.project.services).some(service =>
     service.volumes?.some(other => other.source === source && isWritten(other, { ...scope, service })),

@@ -1,4 +1,4 @@
-/** Finds the manifests that a project's own `kubectl apply` commands pass over: other exercises, and NetworkPolicies. */
+/** Finds the folders of other exercises, which a project's own `kubectl apply` commands pass over. */
 import { dirname } from 'node:path'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import { isFolder } from '../../../kube/images/context.ts'
@@ -18,7 +18,7 @@ interface Selection {
 }
 
 /** Leaves nothing out unless the commands are all understood, and deploy pods from `paths`. */
-export function leaveOutUnapplied(
+export function leaveOutOtherExercises(
   root: string,
   paths: readonly string[],
   applied: Applied,
@@ -30,14 +30,9 @@ export function leaveOutUnapplied(
   const files = paths.flatMap(filesAt).filter(file => objectsIn([file]).length > 0)
   if (!objectsIn(files.filter(isApplied)).some(podSpecOf)) return whole
 
-  const sideFolders = paths
+  const leftOut = paths
     .filter(path => dirname(path) === root && isFolder(path) && !filesAt(path).some(isApplied))
     .filter(folder => standsApart(root, folder, files, dockerfiles))
-  // A policy that was never tried may cut the app off.
-  const policies = files
-    .filter(file => !isApplied(file) && !sideFolders.some(folder => isInside(file, folder)))
-    .filter(file => objectsIn([file]).every(({ kind }) => kind === 'NetworkPolicy'))
-  const leftOut = [...sideFolders, ...policies]
   return leftOut.length > 0 ? { manifests: paths.flatMap(path => listWithout(path, leftOut, files)), leftOut } : whole
 }
 
