@@ -40,6 +40,7 @@ const filesByReason: Readonly<Record<string, readonly string[]>> = {
     'kube/images/dockerfile-build.ts',
     'kube/images/image-cache.ts',
     'kube/images/local-images.ts',
+    'kube/images/public-cache.ts',
     'kube/images/secret-files.ts',
     'kube/registry/oci-layout.ts',
   ],

@@ -15,6 +15,7 @@ const filesByReason: Readonly<Record<string, readonly string[]>> = {
     'engine/resources/fetch-file.ts',
     'kube/backup/archive.ts',
     'kube/images/image-cache.ts',
+    'kube/images/public-cache.ts',
   ],
   'creates a marker, or a scratch file': [
     'engine/report/file.ts',

@@ -1,7 +1,7 @@
 // Builds an image with buildah on a host of the lab, and pushes it from there.
 
 import { createWriteStream } from 'node:fs'
-import { mkdtemp, writeFile } from 'node:fs/promises'
+import { mkdtemp, mkdtempDisposable, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { finished } from 'node:stream/promises'
@@ -12,6 +12,7 @@ import { installPackages } from '../../engine/resources/apt-packages.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { readText } from '../../engine/state/text-file.ts'
 import { findLogin, type RegistryLogin } from '../registry/docker-login.ts'
+import type { PullSettings } from '../registry/inspect.ts'
 import { hostEnvironment } from '../upstream-access.ts'
 import { copyContext, createBuildFolder } from './build.ts'
 import { hasCode, needsLogin, outputOf, pullFailed, registryOf, retryPull } from './build-failures.ts'
@@ -19,6 +20,7 @@ import { adaptDockerfile, type BuildStep, buildOptions, followBuild, unshareComm
 import { buildContext, type ImageContext, isBundled } from './context.ts'
 import type { BaseImage } from './dockerfile.ts'
 import { assertNotMixed, noteIfMixed } from './mixed-builds.ts'
+import { copyPublicBase } from './pulled-bases.ts'
 import { assertNoSecretInLayers, type SecretRules, selectOwnLayers } from './secret-files.ts'
 import { inPullOrder, spellOutPlatforms, storeNameOf } from './stage-platforms.ts'
 import { removeStore } from './store.ts'
@@ -28,6 +30,8 @@ export interface BuilderHost {
   /** Memory limit of a build. */
   readonly memoryMiB: number
   readonly onStep: (step: BuildStep) => void
+  /** Set for a host on this machine, which takes the user's public base images from this machine's cache. */
+  readonly settingsOf?: ((registry: string) => PullSettings) | undefined
 }
 
 /** Where an image is pushed to, as the builder reaches it. */
@@ -139,9 +143,9 @@ command -v buildah || :`
 /** Bounds the memory that a large build context takes on this machine. */
 const chunkBytes = 2 * 1024 * 1024
 
-async function uploadFolder({ on, onStep }: BuilderHost, folder: string): Promise<void> {
+async function uploadFolder({ on, onStep }: BuilderHost, folder: string, content = 'the build context'): Promise<void> {
   const append = sh`cd ${work}; cat >>sources.tar.gz`
-  const what = 'upload of the build context'
+  const what = `upload of ${content}`
   let parts: Uint8Array[] = []
   let [sent, pending] = [0, 0]
   for await (const part of createTar({ cwd: folder, gzip: { level: 1 }, maxReadSize: 256 * 1024 }, ['.'])) {
@@ -153,7 +157,7 @@ async function uploadFolder({ on, onStep }: BuilderHost, folder: string): Promis
     sent += pending
     pending = 0
     parts = []
-    onStep({ detail: `uploading the build context, ${Math.round(sent / 1e6)} MB` })
+    onStep({ detail: `uploading ${content}, ${Math.round(sent / 1e6)} MB` })
   }
   const unpack = `${append}; tar -xzmf sources.tar.gz --no-same-owner; rm sources.tar.gz`
   await on.run(unpack, { what, stdin: Buffer.concat(parts), timeoutSeconds: 600 })
@@ -187,18 +191,35 @@ set -- --quiet ${login ? ['--authfile', `${secrets}/auth.json`] : []} ${ca ? ['-
   return on.run(`${loadEnvironment}${logIn}\n${script}`, { what: `transfer of ${reference}`, stdin, timeoutSeconds })
 }
 
+const defineHas = (base: BaseImage, platform: string): string =>
+  sh`has() { [ "$(${buildah} inspect --type image --format '{{.OCIv1.Architecture}}' ${storeNameOf(base)} 2>/dev/null)" = ${platform.split('/')[1] ?? ''} ]; }`
+
+/** Returns whether the host has the image afterwards. buildah cannot give an imported image a name with a digest. */
+async function importCachedBase(builder: BuilderHost, base: BaseImage, platform: string): Promise<boolean> {
+  const { on, settingsOf } = builder
+  if (!settingsOf || storeNameOf(base).includes('@')) return false
+  const options = { what: `import of ${base.reference}`, timeoutSeconds }
+  if (await on.run(`${defineHas(base, platform)}\nif has; then echo yes; fi`, options)) return true
+  await using folder = await mkdtempDisposable(join(tmpdir(), 'andamio-base-'))
+  const settings = settingsOf(registryOf(base.reference))
+  if (!(await copyPublicBase({ ...base, platform }, settings, join(folder.path, 'base'), on.signal))) return false
+  await uploadFolder(builder, folder.path, base.written)
+  const script = sh`cd ${work}
+id=$(${buildah} pull --quiet dir:base)
+${buildah} tag "$id" ${storeNameOf(base)}
+rm -r base`
+  await on.run(script, options)
+  return true
+}
+
 /** Pulls by the full name: buildah and Docker resolve short names differently. Sends credentials only if required. */
-async function pull(
-  { on, onStep }: BuilderHost,
-  base: BaseImage,
-  context: ImageContext,
-  to: Destination,
-): Promise<void> {
+async function pull(builder: BuilderHost, base: BaseImage, context: ImageContext, to: Destination): Promise<void> {
+  const { on, onStep } = builder
   const { reference, platform = context.platform } = base
   const registry = registryOf(reference)
   // With --platform, buildah asks the registry even for an image that it has, and accepts one of another platform.
   const script = sh`
-has() { [ "$(${buildah} inspect --type image --format '{{.OCIv1.Architecture}}' ${storeNameOf(base)} 2>/dev/null)" = ${platform.split('/')[1] ?? ''} ]; }
+${raw(defineHas(base, platform))}
 has && exit
 id=$(${buildah} pull "$@" --platform ${platform} ${reference})
 [ ${storeNameOf(base)} = ${reference} ] || ${buildah} tag "$id" ${storeNameOf(base)}
@@ -206,6 +227,7 @@ has || { echo 'The image does not match the expected platform.' >&2; exit 1; }`
   const attempt = (access: Omit<Access, 'reference'>) =>
     retryPull(() => runWithRegistryAuth(on, { ...access, reference }, script))
   onStep({ detail: `pulling ${base.written}` })
+  if (!isBundled(context.dockerfile) && (await importCachedBase(builder, base, platform))) return
   try {
     await attempt(registry === registryOf(to.reference) ? to : {}).catch(async error => {
       const login = needsLogin(outputOf(error)) && (await findLogin(reference))

@@ -1,14 +1,19 @@
 // Base images that the mirror lacks: this machine pulls them once, and keeps them in the build cache.
+import { constants, readdirSync } from 'node:fs'
 import { copyFile, link, mkdir, readdir, rm, stat, utimes, writeFile } from 'node:fs/promises'
+import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { cacheFolder } from '../../engine/state/folders.ts'
 import { hashOf } from '../../engine/state/hash.ts'
+import { peekText } from '../../engine/state/text-file.ts'
 import { basicAuthorization } from '../registry/authorization.ts'
-import type { PullSettings } from '../registry/inspect.ts'
+import { isInternalRegistry, type PullSettings } from '../registry/inspect.ts'
 import { mirrorAdvice } from './base-images.ts'
 import type { BuildCache, EntryName } from './build-cache.ts'
 import { outputOf, pullFailed, registryOf, retryPull } from './build-failures.ts'
 import { writeFileWithParents } from './buildah.ts'
 import type { BaseImage } from './dockerfile.ts'
+import { PublicImageCache } from './public-cache.ts'
 import { areBuildsUntrusted, downloadImage, type RunBuilder } from './store.ts'
 
 export interface PullOptions {
@@ -82,6 +87,8 @@ async function pull(base: BaseImage, into: string, options: PullOptions, run: Ru
   const settings = options.registries?.()[registryOf(reference)]
   const access = join(scratch, 'access')
   await mkdir(into, { recursive: true })
+  const mayShare = options.cache && (settings?.mirror || !hasBuildahMirror())
+  if (mayShare && (await copyPublicBase({ reference, platform }, settings ?? {}, into, signal))) return
   try {
     if (settings) return await download(await writeAccess(reference, settings, access))
   } catch (error) {
@@ -94,6 +101,45 @@ async function pull(base: BaseImage, into: string, options: PullOptions, run: Ru
   await download([reference]).catch(error => {
     const alternative = mirrorAdvice(reference)
     throw pullFailed({ base, dockerfile: file, platform, machine: 'this machine', alternative }, outputOf(error))
+  })
+}
+
+/**
+ * Writes a public image of this machine's cache into the folder `into`, for the transport `dir`, after a pull if needed.
+ * Returns false if buildah must pull it: it has the user's logins, and its errors name the cause.
+ */
+export async function copyPublicBase(
+  { reference: name, platform }: { readonly reference: string; readonly platform: string },
+  settings: PullSettings,
+  into: string,
+  signal: AbortSignal = new AbortController().signal,
+): Promise<boolean> {
+  if (areBuildsUntrusted() || isInternalRegistry(registryOf(name))) return false
+  const cache = new PublicImageCache(cacheFolder(), signal)
+  const image = await cache.fetch(name, platform, settings).catch(() => undefined)
+  signal.throwIfAborted()
+  const manifest = image?.manifests.at(-1)
+  if (!image || !manifest) return false
+  await writeFileWithParents(join(into, 'version'), 'Directory Transport Version: 1.1\n')
+  // A hard link would show the cache's next use of the file as a change of the build cache.
+  for (const blob of [manifest, ...image.blobs]) {
+    const file = blob === manifest ? 'manifest.json' : blob.digest.replace('sha256:', '')
+    await copyFile(cache.fileOf(blob), join(into, file), constants.COPYFILE_FICLONE)
+  }
+  return true
+}
+
+/** Whether containers-registries.conf(5) sends this machine's pulls elsewhere. */
+export function hasBuildahMirror(): boolean {
+  const folders = ['/etc/containers', join(homedir(), '.config/containers')]
+  return folders.some(folder => {
+    try {
+      return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+        .filter(file => /^registries\.conf(\.d\/.+\.conf)?$/.test(file))
+        .some(file => /^\s*location\s*=/m.test(peekText(join(folder, file))))
+    } catch {
+      return false
+    }
   })
 }
 

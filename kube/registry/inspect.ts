@@ -1,7 +1,8 @@
 // Asks a registry whether it has an image for a platform, without pulling it.
+import { isIP } from 'node:net'
 import * as z from 'zod'
 import { withTimeout } from '../../engine/connection/failures.ts'
-import { type HttpResponse, httpGet } from '../../engine/connection/http-get.ts'
+import { type HttpOptions, type HttpResponse, httpGet } from '../../engine/connection/http-get.ts'
 import { basicAuthorization, type Login, parseChallenge, parseToken } from './authorization.ts'
 import { manifestTypes, RegistryError } from './client.ts'
 
@@ -24,6 +25,20 @@ export interface ImageAvailability {
 /** Docker Hub's API has another host name than its images. */
 export const registryUrl = (name: string): string => `https://${name === 'docker.io' ? 'registry-1.docker.io' : name}`
 
+export const mayAskRegistries = (): boolean => !process.env.ANDAMIO_NO_REGISTRY_CHECK
+
+/** Registry names that may resolve to another server on this machine than on a node. */
+export const isInternalRegistry = (registry: string): boolean =>
+  isIP(registry.replace(/:\d+$/, '')) !== 0 ||
+  /^([^.]+|.*\.(internal|local|localhost|svc|lan|test))(:\d+)?$/.test(registry)
+
+/** `reference` is fully qualified. */
+export function parseReference(reference: string) {
+  const [, registry = '', repository = '', tag, digest] =
+    /^([^/]+)\/([^:@]+)(?::([^@]+))?(?:@(.+))?$/.exec(reference) ?? []
+  return { registry, repository, tag, digest }
+}
+
 const platform = z.object({ os: z.string(), architecture: z.string() })
 const manifest = z.union([
   z.object({ manifests: z.array(z.object({ platform })) }),
@@ -37,8 +52,7 @@ export async function inspectImage(
   settings: PullSettings,
   signal: AbortSignal,
 ): Promise<ImageAvailability> {
-  const [, registry = '', repository = '', tag, digest] =
-    /^([^/]+)\/([^:@]+)(?::([^@]+))?(?:@(.+))?$/.exec(reference) ?? []
+  const { registry, repository, tag, digest } = parseReference(reference)
   const { origin, pathname } = new URL(settings.mirror ?? registryUrl(registry))
   const base = `${origin}${pathname === '/' ? '/v2' : pathname}/${repository}`
   const isOfficial = reference.startsWith('docker.io/library/')
@@ -52,7 +66,9 @@ export async function inspectImage(
   const path = `manifests/${digest ?? tag}`
   let response = await get(path)
   if (response.status === 401) {
-    authorization = await authorize(response, base.slice(`${origin}/v2/`.length), settings, signal)
+    authorization = await authorize(response, base.slice(`${origin}/v2/`.length), settings, (url, options) =>
+      httpGet(url, signal, options),
+    )
     response = await get(path)
     // Docker Hub treats an unknown repository as a private one, but no official image is private.
     const isHidden = response.headers['www-authenticate']?.includes('insufficient_scope')
@@ -100,7 +116,7 @@ export async function authorize(
   { headers }: HttpResponse,
   repository: string,
   { login, ca }: PullSettings,
-  signal: AbortSignal,
+  get: (url: string, options: HttpOptions) => Promise<HttpResponse>,
 ): Promise<string | undefined> {
   const challenge = parseChallenge(headers['www-authenticate'] ?? '')
   const authorization = login && basicAuthorization(login)
@@ -108,7 +124,7 @@ export async function authorize(
   const url = new URL(challenge.realm)
   if (challenge.service !== undefined) url.searchParams.set('service', challenge.service)
   url.searchParams.set('scope', `repository:${repository}:pull`)
-  const response = await httpGet(url.href, signal, { authorization, ca })
+  const response = await get(url.href, { authorization, ca })
   return `Bearer ${parseToken(textOf(response, url.origin), url).text}`
 }
 
@@ -117,7 +133,8 @@ export async function authorize(
  */
 export class AddressRefused extends Error {}
 
-function textOf({ ok, status, headers, body }: HttpResponse, server: string): string {
+/** Throws unless the response is a registry's, and a success. */
+export function textOf({ ok, status, headers, body }: HttpResponse, server: string): string {
   const isPage = headers['content-type']?.includes('html')
   const isJson = headers['content-type']?.includes('json')
   if (status === 403 && (!isJson || server === registryUrl('registry.k8s.io'))) throw new AddressRefused(server)

@@ -79,7 +79,10 @@ async function locateLayers(url: string, pin: string | undefined, signal: AbortS
   const accept = manifestTypes.join(', ')
   const challenge = await httpGet(url, signal, { accept })
   if (challenge.status === 429) requireFile(challenge)
-  const authorization = challenge.status === 401 ? await authorize(challenge, repository, {}, signal) : undefined
+  const authorization =
+    challenge.status === 401
+      ? await authorize(challenge, repository, {}, (url, options) => httpGet(url, signal, options))
+      : undefined
 
   async function readManifest(reference: string, expected: string | undefined) {
     const { body } = requireFile(await httpGet(`${base}/manifests/${reference}`, signal, { accept, authorization }))

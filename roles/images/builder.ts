@@ -15,10 +15,12 @@ import type { ImageContext } from '../../kube/images/context.ts'
 import type { Destination } from '../../kube/images/host-build.ts'
 import { imageReference, selectImageRegistry } from '../../kube/images/image.ts'
 import { platformFact, platformFor } from '../../kube/images/platform.ts'
+import { hasHostsOnThisMachine } from '../../kube/images/public-cache.ts'
 import { noSecretRules, secretRulesFact } from '../../kube/images/secret-files.ts'
 import type { BuildRef } from '../../kube/registry/builds.ts'
 import { type ExternalRegistry, readRegistryCredentials } from '../../kube/registry/external.ts'
 import { labRegistry, registryAccess } from '../../kube/registry/identity.ts'
+import { readAccess } from '../../kube/upstream-access.ts'
 
 export const builderGroup = 'builder'
 
@@ -54,8 +56,13 @@ async function build(run: Run, image: ImageContext, to: Destination, target: str
   // An image that names another platform is built with the emulator that its pods need too.
   const { host, memoryMiB } = chooseBuilder(await candidatesOf(run), run.facts.get(platformFact) ?? image.platform)
   const on = await writerOn(run, host)
+  const settingsOf = hasHostsOnThisMachine(run.lab)
+    ? (registry: string) => readAccess(run.view(host)).registries[registry] ?? {}
+    : undefined
   const work = () =>
-    withProgress(run.emit, `${image.name} on ${host}`, onStep => buildOnHost({ on, memoryMiB, onStep }, image, to))
+    withProgress(run.emit, `${image.name} on ${host}`, onStep =>
+      buildOnHost({ on, memoryMiB, onStep, settingsOf }, image, to),
+    )
   // Builds queue behind the host's plays, so that they do not slow kubeadm down. A play on that host need not queue.
   await (host === target ? work() : run.hosts.inTurn(host, work))
 }

@@ -1,9 +1,6 @@
 /** Finds app images that cannot be pulled. A finding is an error only if it also holds on the machine that pulls. */
 
 import { setMaxListeners } from 'node:events'
-import { readdirSync } from 'node:fs'
-import { isIP } from 'node:net'
-import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { withTimeout } from '../../../engine/connection/failures.ts'
 import { explainRequestError } from '../../../engine/connection/proxy.ts'
@@ -12,7 +9,6 @@ import type { LabHosts } from '../../../engine/inventory/lab.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
-import { peekText } from '../../../engine/state/text-file.ts'
 import type { AnyObject } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { nearestImage } from '../../../kube/images/base-images.ts'
@@ -21,12 +17,19 @@ import { registryOf } from '../../../kube/images/build-failures.ts'
 import { normalizeImageName } from '../../../kube/images/dockerfile.ts'
 import { ImageCache } from '../../../kube/images/image-cache.ts'
 import { listLoadedNames } from '../../../kube/images/loaded.ts'
-import { hasPulled } from '../../../kube/images/pulled-bases.ts'
+import { hasHostsOnThisMachine, PublicImageCache } from '../../../kube/images/public-cache.ts'
+import { hasBuildahMirror, hasPulled } from '../../../kube/images/pulled-bases.ts'
 import { type Declared, indexBy } from '../../../kube/manifest/catalog.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { containerFields, podSpecOf, valuesAt } from '../../../kube/manifest/references.ts'
 import { RegistryError } from '../../../kube/registry/client.ts'
-import { inspectImage, type PullSettings } from '../../../kube/registry/inspect.ts'
+import { labRegistry } from '../../../kube/registry/identity.ts'
+import {
+  inspectImage,
+  isInternalRegistry,
+  mayAskRegistries,
+  type PullSettings,
+} from '../../../kube/registry/inspect.ts'
 import { repositoryOf, systemImages } from '../../../kube/systems/images.ts'
 import { systemsOf } from '../../../kube/systems/system.ts'
 import { isAirGapped, originsFrom } from '../../../kube/upstream.ts'
@@ -36,14 +39,10 @@ import { findPlatform } from '../../inventory/platform.ts'
 import { imageOf } from '../read/dockerfile.ts'
 import type { Finding } from './finding.ts'
 import { type AppImageUse, isLoaded, namesOf } from './image-origins.ts'
+import { mustStart } from './scheduling.ts'
 
 /** Timeout for all requests together. */
 const limitSeconds = 5
-
-/** Registry names that may resolve to another server on this machine than on a node. */
-const isInternalRegistry = (registry: string): boolean =>
-  isIP(registry.replace(/:\d+$/, '')) !== 0 ||
-  /^([^.]+|.*\.(internal|local|localhost|svc|lan|test))(:\d+)?$/.test(registry)
 
 type Availability =
   | { readonly is: 'missing' | 'private' }
@@ -56,7 +55,7 @@ export function selectExternalImages(
   { options, lab, stateFolder }: Run,
   uses: readonly AppImageUse[],
 ): readonly AppImageUse[] {
-  if (!options.traits?.buildsLab || process.env.ANDAMIO_NO_REGISTRY_CHECK) return []
+  if (!options.traits?.buildsLab || !mayAskRegistries()) return []
   const loaded = listLoadedNames(stateFolder)
   return uses
     .filter(use => !isLoaded(use, loaded))
@@ -97,7 +96,7 @@ export async function findUnavailableImages(
   return [...unavailable, ...findRateLimits(run.lab, queried, results, access)]
 }
 
-/** Warns of each registry whose rate limit has fewer pulls left than the nodes may need. */
+/** Warns of each registry whose rate limit has fewer pulls left than the lab may need. */
 function findRateLimits(
   lab: LabHosts,
   uses: readonly AppImageUse[],
@@ -111,20 +110,20 @@ function findRateLimits(
     return isShared && result?.is === 'offered' && result.pullsLeft !== undefined ? { use, left: result.pullsLeft } : []
   })
   const workers = lab.groups.get('workers')?.length || 1
+  // The lab's registry fetches a public image once. What the plan has found with a login may be private.
+  const isCached = (use: AppImageUse): boolean =>
+    hasRegistry(lab) && (!settingsFor(use, access).login || use.reference.startsWith('docker.io/library/'))
+  const countPulls = (same: readonly AppImageUse[]): number =>
+    Math.min(
+      same.every(isCached) ? 1 : workers,
+      same.reduce((pods, use) => pods + countPullers(use), 0),
+    )
   return [...Map.groupBy(limited, ({ use }) => registryOf(use.reference)).values()].flatMap((group): Finding | [] => {
     const uses = group.map(({ use }) => use)
     const left = Math.min(...group.map(({ left }) => left))
     const needed = Map.groupBy(uses, queryKeyOf)
       .values()
-      .reduce(
-        (sum, same) =>
-          sum +
-          Math.min(
-            workers,
-            same.reduce((pods, use) => pods + countPullers(use), 0),
-          ),
-        0,
-      )
+      .reduce((sum, same) => sum + countPulls(same), 0)
     if (left >= needed || !uses[0]) return []
     const { declared, path } = uses[0]
     return {
@@ -182,7 +181,7 @@ export function findLocalhostImages(
   })
 }
 
-/** Leaves out the images that a node has pulled, and the base images of images that are already built. */
+/** Leaves out the images that a node or this machine has pulled, and the base images of images that are already built. */
 async function selectMissing(
   run: Run,
   uses: readonly AppImageUse[],
@@ -191,26 +190,33 @@ async function selectMissing(
   const [pods = [], nodes = []] = await Promise.all(
     ['Pod', 'Node'].map(kind => reader?.list({ apiVersion: 'v1', kind })),
   )
-  const present = [
-    ...pods.flatMap(listPulled),
-    ...nodes.flatMap(({ status }) => valuesAt(status, 'images.names')).map(String),
-  ].map(normalizeImageName)
+  const present = listPulledImages(pods, nodes)
   const view = run.view(sharedTarget)
   const cache = new ImageCache(join(cacheFolder(), 'images', run.lab.source))
   const buildCache = new BuildCache(join(cacheFolder(), 'layers', run.lab.source))
+  const publicCache = hasHostsOnThisMachine(run.lab) ? new PublicImageCache(cacheFolder(), run.signal) : undefined
   const lacking: AppImageUse[] = []
   for (const use of uses) {
     const { declared, dockerfile, reference } = use
     const builds = dockerfile ? systemImages(systemsOf(view), platformOf(view), declared.bundle.system) : []
     const built = builds.filter(({ context }) => context.dockerfile === dockerfile).map(({ context }) => context)
-    const isBuilt = built.every(image => cache.has(image) || present.some(name => name?.endsWith(`:${image.tag}`)))
+    const isBuilt = built.every(image => cache.has(image) || present.some(name => name.endsWith(`:${image.tag}`)))
     const isPresent = dockerfile
       ? isBuilt || hasPulled(buildCache, reference, platformOf(view))
       : present.includes(reference)
-    if (!isPresent) lacking.push(use)
+    const isCached = (dockerfile || hasRegistry(run.lab)) && publicCache?.find(reference, platformOf(view))
+    if (!isPresent && !isCached) lacking.push(use)
   }
   return lacking
 }
+
+const hasRegistry = (lab: LabHosts): boolean => Boolean(lab.groups.get(labRegistry.group)?.length)
+
+/** The qualified names of the images that any node has. */
+export const listPulledImages = (pods: readonly AnyObject[], nodes: readonly AnyObject[]): readonly string[] =>
+  [...pods.flatMap(listPulled), ...nodes.flatMap(({ status }) => valuesAt(status, 'images.names')).map(String)].flatMap(
+    name => normalizeImageName(name) ?? [],
+  )
 
 /** A container's status has an `imageID` once its image is on the node. */
 function listPulled(pod: AnyObject): readonly string[] {
@@ -288,7 +294,8 @@ function adjustForPuller(
   const isOfficial = use.reference.startsWith('docker.io/library/')
   if (result.is === 'unreachable') {
     const hasOwnRoute = mirror || (use.dockerfile ? hasBuildahMirror() : lab.source !== 'mirror' || access.proxy)
-    return hasOwnRoute ? { is: 'unknown', why: `${result.why} on this machine` } : result
+    // The inventory's archive is imported after this check, and may have the image.
+    return hasOwnRoute || lab.mirror ? { is: 'unknown', why: `${result.why} on this machine` } : result
   }
   if (result.is === 'unknown' || result.is === 'foreign') return result
   if (mirror) return { is: 'unknown', why: `${mirror} does not serve the image` }
@@ -304,23 +311,10 @@ const hasPullSecret = ({ object, bundle }: Declared): boolean =>
     holder => valuesAt(holder, 'imagePullSecrets').length > 0,
   )
 
-/** Whether containers-registries.conf(5) sends this machine's pulls elsewhere. */
-function hasBuildahMirror(): boolean {
-  const folders = ['/etc/containers', join(homedir(), '.config/containers')]
-  return folders.some(folder => {
-    try {
-      return readdirSync(folder, { recursive: true, encoding: 'utf8' })
-        .filter(file => /^registries\.conf(\.d\/.+\.conf)?$/.test(file))
-        .some(file => /^\s*location\s*=/m.test(peekText(join(folder, file))))
-    } catch {
-      return false
-    }
-  })
-}
-
 function describe(result: Availability, first: AppImageUse, uses: readonly AppImageUse[], lab: LabHosts): Finding {
   const { declared, path, place, written, reference, dockerfile } = first
-  const finding = { declared, path, ...(place && { place }), severity: errorIf(result.is !== 'unknown') }
+  const isFatal = uses.some(use => use.dockerfile || mustStart(use.declared.object))
+  const finding = { declared, path, ...(place && { place }), severity: errorIf(isFatal && result.is !== 'unknown') }
   const app = declared.bundle.name
   switch (result.is) {
     case 'unknown':
@@ -339,7 +333,7 @@ function describe(result: Availability, first: AppImageUse, uses: readonly AppIm
       return {
         ...finding,
         // Docker Desktop emulates other architectures.
-        severity: errorIf(lab.provider !== 'docker'),
+        severity: errorIf(isFatal && lab.provider !== 'docker'),
         message: `The image ${written} exists only for ${result.architectures.join(', ')}`,
         next: 'Use another image, or hosts of that architecture.',
       }
