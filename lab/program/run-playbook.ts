@@ -23,6 +23,7 @@ import { builtNamesFact, earlierNamesFact } from '../../kube/images/built-names.
 import { loadedImagesFact } from '../../kube/images/loaded.ts'
 import { mixedBuildsFact } from '../../kube/images/mixed-builds.ts'
 import { platformFact } from '../../kube/images/platform.ts'
+import { cachedRegistriesFact } from '../../kube/images/public-in-registry.ts'
 import { softwareFact } from '../../kube/lab-versions.ts'
 import { adoptedFact } from '../../kube/manifest/adoption.ts'
 import { fileNodesFact } from '../../kube/manifest/file-nodes.ts'
@@ -81,6 +82,7 @@ const labFacts = [
   gatewayCrdsFact,
   softwareFact,
   loadedImagesFact,
+  cachedRegistriesFact,
   builtNamesFact,
   earlierNamesFact,
   keptTagFact,

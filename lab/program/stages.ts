@@ -42,6 +42,7 @@ import { imageBuilder, imageBuilderAfterImport } from '../steps/sources/image-bu
 import { distributeLoadedImages } from '../steps/sources/loaded-images.ts'
 import { mirror } from '../steps/sources/mirror.ts'
 import { recordUpgrade } from '../steps/sources/parts.ts'
+import { cachePublicImages } from '../steps/sources/public-images.ts'
 import { supply } from '../steps/sources/supply.ts'
 import { needUpstream } from '../steps/sources/upstream.ts'
 import { prepareAppVolumes } from '../steps/storage/app-volumes.ts'
@@ -165,12 +166,12 @@ export function createStages({ job, ownRoles, deployment, mayOverlap }: StageCon
     /** Pushes an app's images to the registry that its `publish` names. Under `--watch`, each saved file would become public. */
     publishImages: () => (job === 'watch' ? [] : always(publishImages())),
 
-    /** Lets the nodes find loaded and built images under the names that manifests use. */
+    /** Lets the nodes find loaded and built images under the names that manifests use, and caches public ones. */
     nameImages: () =>
       select({
-        lab: [distributeLoadedImages(), nameBuiltImages()],
-        app: [nameBuiltImages()],
-        watch: [nameBuiltImages({ onlyIfNeeded: true })],
+        lab: [distributeLoadedImages(), nameBuiltImages(), cachePublicImages()],
+        app: [nameBuiltImages(), cachePublicImages()],
+        watch: [nameBuiltImages({ onlyIfNeeded: true }), cachePublicImages({ onlyIfNew: true })],
       }),
 
     /** Drains and removes the hosts that have left the inventory. Their pods use the export until `restrictExport`. */

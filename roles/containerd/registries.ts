@@ -10,6 +10,7 @@ import { Secret } from '../../engine/shell/secret.ts'
 import { registryOf } from '../../kube/images/build-failures.ts'
 import { earlierNamesFact } from '../../kube/images/built-names.ts'
 import { loadedImagesFact, toLoadedPath } from '../../kube/images/loaded.ts'
+import { cachedRegistriesFact, toPublicPath } from '../../kube/images/public-in-registry.ts'
 import { basicAuthorization, type Login } from '../../kube/registry/authorization.ts'
 import { labRegistry, pullLogin, registryAccessFact } from '../../kube/registry/identity.ts'
 import { type PullSettings, registryUrl } from '../../kube/registry/inspect.ts'
@@ -70,24 +71,24 @@ export function upstreamRegistries(view: RoleView, mirrors: Late<Source['mirrors
   return upstreamNames.flatMap(name => {
     const own = given[name] ? endpointOf(name, given[name]) : null
     const endpoint = mirrors.map(known => known[name] ?? own)
-    const hasLogin = own?.login || registriesOfLoaded(view).includes(name)
+    const hasLogin = own?.login || [...registriesOfLoaded(view), ...cachedRegistries(view)].includes(name)
     return registryFolder(view, name, endpoint, registryUrl(name), hasLogin ? '0600' : '0644')
   })
 }
 
-/** The folders of further registries that have a mirror or a CA in the inventory, or a loaded image. */
+/** The folders of further registries that have a mirror or a CA in the inventory, or an image in the lab's registry. */
 export function otherRegistries(view: RoleView): AnyResource {
   const given = new Map(Object.entries(readAccess(view).registries).filter(([, { mirror, ca }]) => mirror || ca))
-  const names = [...new Set([...given.keys(), ...registriesOfLoaded(view)])]
+  const names = [...new Set([...given.keys(), ...registriesOfLoaded(view), ...cachedRegistries(view)])]
   const files = names
     .filter(name => ![...upstreamNames, labRegistry.name].includes(name))
     .flatMap(name => {
       const [folder, settings] = [`${certsFolder}/${name}`, given.get(name)]
       // Without `server`, containerd keeps its defaults for the registry, such as plain HTTP for localhost.
-      const hosts = loadedTable(view, name).map(table =>
-        settings
-          ? hostsToml(folder, endpointOf(name, settings), registryUrl(name), table)
-          : new Secret(`${table.join('\n').trim()}\n`, { mixed: true }),
+      const hosts = labSettings(view, name).map(lab =>
+        settings || lab.fallback
+          ? hostsToml(folder, settings ? endpointOf(name, settings) : null, registryUrl(name), lab)
+          : new Secret(`${lab.tables.join('\n').trim()}\n`, { mixed: true }),
       )
       return [
         ...(settings?.ca ? [rootFile(`${folder}/ca.crt`, settings.ca)] : []),
@@ -107,22 +108,46 @@ function loadedNames(view: RoleView): readonly string[] {
 
 const registriesOfLoaded = (view: RoleView): readonly string[] => loadedNames(view).map(registryOf)
 
-/** The lines that make containerd ask the lab's registry first; none unless an image of this registry is loaded. */
-function loadedTable(view: RoleView, name: string): Late<readonly string[]> {
-  const [host] = view.lab.hostsOf(labRegistry.group)
-  if (!host || !registriesOfLoaded(view).includes(name)) return new Late('loaded images', () => [])
-  return labEndpoint(view, host).map(({ url, login }) => [
-    '',
-    `[host."${url}/v2/${toLoadedPath(name)}"]`,
-    'capabilities = ["pull", "resolve"]',
-    `ca = "${certsFolder}/${labRegistry.name}/ca.crt"`,
-    'override_path = true',
-    // While the registry's host is off, each request for a public image waits this long.
-    'dial_timeout = "3s"',
-    ...loginTable(login, `${url}/v2/${toLoadedPath(name)}`),
-    ...guardTable(name),
-  ])
+const cachedRegistries = ({ lab }: RoleView): readonly string[] =>
+  lab.hostsOf(labRegistry.group).length > 0 ? (lab.fact(cachedRegistriesFact).value ?? []) : []
+
+/** The lines of a registry's hosts.toml that send containerd to the lab's registry. */
+interface LabSettings {
+  /** They come before all others. */
+  readonly tables: readonly string[]
+  /** Makes the cached public images the `server`, which resolves a tag when no other host does. */
+  readonly fallback?: readonly string[]
 }
+
+/** Loaded names come from the lab's registry alone. Of a cached image it serves the content, which has a digest. */
+function labSettings(view: RoleView, name: string): Late<LabSettings> {
+  const [host] = view.lab.hostsOf(labRegistry.group)
+  const [hasLoaded, hasCached] = [registriesOfLoaded(view).includes(name), cachedRegistries(view).includes(name)]
+  if (!host || !(hasLoaded || hasCached)) return new Late('loaded images', () => ({ tables: [] }))
+  return labEndpoint(view, host).map(({ url, login }) => {
+    const [loaded, cached] = [`${url}/v2/${toLoadedPath(name)}`, `${url}/v2/${toPublicPath(name)}`]
+    const connection = [
+      `ca = "${certsFolder}/${labRegistry.name}/ca.crt"`,
+      'override_path = true',
+      // While the registry's host is off, each request for a public image waits this long.
+      'dial_timeout = "3s"',
+    ]
+    const table = (at: string, capabilities: string) => [
+      ...['', `[host."${at}"]`, capabilities],
+      ...connection,
+      ...loginTable(login, at),
+    ]
+    return {
+      tables: [
+        ...(hasLoaded ? [...table(loaded, pullAndResolve), ...guardTable(name)] : []),
+        ...(hasCached ? table(cached, 'capabilities = ["pull"]') : []),
+      ],
+      ...(hasCached && { fallback: [`server = "${cached}"`, pullAndResolve, ...connection, ...loginTable(login)] }),
+    }
+  })
+}
+
+const pullAndResolve = 'capabilities = ["pull", "resolve"]'
 
 /** `server` is the fallback if the endpoint does not have an image; the lab's own registry has none. */
 function registryFolder(
@@ -134,8 +159,8 @@ function registryFolder(
 ): readonly AnyResource[] {
   const folder = `${certsFolder}/${name}`
   const hosts = new Late(endpoint.what, () => {
-    const [known, table] = [endpoint.value, loadedTable(view, name).value]
-    return known === undefined || !table ? undefined : hostsToml(folder, known, server, table)
+    const [known, lab] = [endpoint.value, labSettings(view, name).value]
+    return known === undefined || !lab ? undefined : hostsToml(folder, known, server, lab)
   })
   return [
     directory({ path: folder }),
@@ -149,24 +174,29 @@ function hostsToml(
   folder: string,
   endpoint: Endpoint | null,
   upstream: string | undefined,
-  firstTable: readonly string[],
+  { tables, fallback }: LabSettings,
 ): string | Secret {
-  // The table of loaded images has the login of the lab's registry.
-  const toContent = (text: string): string | Secret =>
-    endpoint?.login || firstTable.length > 0 ? new Secret(text, { mixed: true }) : text
-  if (!endpoint) return toContent([`server = "${upstream}"`, ...firstTable, ''].join('\n'))
-  const { origin, pathname } = new URL(endpoint.url)
+  const { origin, pathname } = new URL(endpoint?.url ?? upstream ?? '')
   const inFolder = pathname !== '/'
   const url = `${origin}${inFolder ? pathname : ''}`
-  const text = [
-    `server = "${upstream ?? url}"`,
-    ...firstTable,
+  // Without a network, a pod waits this long before the cached image starts.
+  const timeout = fallback ? ['dial_timeout = "10s"'] : []
+  const own = endpoint && [
     ...(upstream ? ['', `[host."${url}"]`] : []),
-    'capabilities = ["pull", "resolve"]',
+    pullAndResolve,
+    ...timeout,
     ...(endpoint.ca ? [`ca = "${folder}/ca.crt"`] : []),
     ...(inFolder ? ['override_path = true'] : []),
     ...(endpoint.login ? loginTable(endpoint.login, upstream && url) : []),
+  ]
+  const isListed = own && url === upstream
+  const text = [
+    ...(fallback ?? [`server = "${upstream ?? url}"`]),
+    ...tables,
+    ...(own ?? []),
+    ...(fallback && !isListed ? ['', `[host."${upstream}"]`, pullAndResolve, ...timeout] : []),
     '',
   ].join('\n')
-  return toContent(text)
+  // The lab's tables have the login of its registry.
+  return endpoint?.login || tables.length > 0 ? new Secret(text, { mixed: true }) : text
 }

@@ -7,36 +7,22 @@ import { join } from 'node:path'
 import { beforeAll, describe, expect, test, vi } from 'vitest'
 import { bindPort } from '../../engine/connection/testing/port.ts'
 import { runForText } from '../../engine/process/testing/children.ts'
-import { present } from '../../engine/resource/resource.ts'
 import { cacheFolder } from '../../engine/state/folders.ts'
 import { write, writeProgram } from '../../engine/testing/files.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
-import type { Pod } from '../../kube/api/objects.ts'
-import { findCause } from '../../kube/manifest/judge/pod-failures/cause.ts'
-import { readHiddenPullError } from '../../kube/manifest/judge/pod-failures/evidence.ts'
 import { versions } from '../../kube/versions.ts'
 import { buildMirror } from '../../mirror/build-mirror.ts'
 import { containerdPrograms, crictlProgram } from '../../mirror/go-modules.ts'
 import { folderOf } from '../../mirror/step-key.ts'
 import { containerdConfig, trialScript } from '../../roles/containerd/config.ts'
 import { certsFolder } from '../../roles/containerd/registries.ts'
+import { confined, explainPull } from '../support/containerd.ts'
 
 const folder = useSharedFolder()
 const file = join(folder, 'config.toml')
 const log = join(folder, 'log')
 const configWith = (text?: string): string => containerdConfig(versions.containerd.version, text)
 const env = { file, PATH: '' }
-
-/** containerd creates folders in these, so it gets a mount namespace in which they are overlays. */
-const confined = (script: string): string[] => [
-  ...['--mount', 'sh', '-ec'],
-  `mount -t tmpfs run /run
-for path in /etc /opt /var/lib; do
-  mkdir -p /run/$path/upper /run/$path/work
-  mount -t overlay overlay -o lowerdir=$path,upperdir=/run/$path/upper,workdir=/run/$path/work $path
-done
-${script}`,
-]
 
 beforeAll(async () => {
   const steps = [containerdPrograms, crictlProgram]
@@ -147,17 +133,11 @@ describe.each([
     ['lost.test/library/redis:8', 'cannot look up that name'],
   ])('of %s says: %s', async (image, advice) => {
     const { stderr } = await crictl('pull', image)
-    // The kubelet puts the runtime's error into the pod's state.
-    const message = /msg="pulling image: (.*)"/.exec(stderr)?.[1]?.replaceAll('\\"', '"')
-    const containerStatuses = [{ name: 'app', state: { waiting: { reason: 'ErrImagePull', message } } }]
-    const pod = {
-      metadata: { name: 'app' },
-      spec: { nodeName: 'worker1', containers: [{ name: 'app', image }] },
-      status: { phase: 'Pending', containerStatuses },
-    } as unknown as Pod
-    const readOn = async (_: string, script: string) =>
-      present((await runForText('sh', ['-c', script], { env })).stdout)
-    const cause = findCause({ pod, warnings: [], pullError: await readHiddenPullError({ readOn }, pod) })
+    const cause = await explainPull(
+      image,
+      stderr,
+      async script => (await runForText('sh', ['-c', script], { env })).stdout,
+    )
     expect(cause?.next, stderr).toContain(advice)
     expect(cause?.seconds).toBeLessThan(30)
   })

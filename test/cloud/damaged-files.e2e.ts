@@ -12,6 +12,7 @@ import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import { configFolder, configsFolder, labsFolder, stateFolder } from '../../engine/state/folders.ts'
 import { stubUser } from '../../engine/testing/user.ts'
 import { readLoaded } from '../../kube/images/loaded.ts'
+import { readCachedRegistries } from '../../kube/images/public-in-registry.ts'
 import { readPushes } from '../../kube/images/published.ts'
 import { readCertificate } from '../../kube/kubeconfig.ts'
 import { readBuildLog } from '../../kube/registry/builds.ts'
@@ -89,6 +90,7 @@ const rows: Readonly<Record<EntryName, readonly Row[]>> = {
   kept: [{ files: ['kept/kernel/linux'], on: ['local'] }],
   'loaded-images.json': [{ read: readLoaded }],
   'builds.json': [{ read: readBuildLog }],
+  'cached-registries.json': [{ read: readCachedRegistries }],
   'checkpoints/.revert': [{ files: ['checkpoints/.revert/obsolete.json'], on: ['local'], wayOn: 'delete' }],
   'unfinished-restore': [{ read: stateFolder => readAdvice(readRestoreCommand({ stateFolder })) }],
   'drill.json': [{ read: stateFolder => readDrillRecord({ stateFolder, lab: labOf([]) }) }],

@@ -144,7 +144,7 @@ async function nameBuilds(
 }
 
 /** In a plan, a host that does not exist yet is known to have no images. */
-const predictIfNew = ({ options, hosts }: Run, host: string, resource: AnyResource): AnyResource =>
+export const predictIfNew = ({ options, hosts }: Run, host: string, resource: AnyResource): AnyResource =>
   options.check && (hosts.found.get(host)?.is ?? 'absent') === 'absent'
     ? { ...resource, probe: onOperator(async () => absent) }
     : resource

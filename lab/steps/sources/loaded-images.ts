@@ -11,6 +11,7 @@ import { registryOf } from '../../../kube/images/build-failures.ts'
 import { type LoadedImage, readLoaded, shortenName, writeLoaded } from '../../../kube/images/loaded.ts'
 import { isStored, linksScript, loadedInRegistry } from '../../../kube/images/loaded-in-registry.ts'
 import { loadedOnNode } from '../../../kube/images/loaded-on-node.ts'
+import { cachedRegistriesFact, readCachedRegistries } from '../../../kube/images/public-in-registry.ts'
 import { labRegistry, registryAccess, registryAccessFact } from '../../../kube/registry/identity.ts'
 import { otherRegistries, upstreamNames, upstreamRegistries } from '../../../roles/containerd/registries.ts'
 import { nodeImages } from '../../../roles/node-images/role.ts'
@@ -50,6 +51,7 @@ export async function readNodeSettings(
   const isUpstream = names.some(name => upstreamNames.includes(registryOf(name)))
   const mirrors = isUpstream && sourceOfLab(run) === 'mirror' ? await findRegistryMirrors(run) : {}
   run.facts.set(registryAccessFact, await registryAccess(run.stateFolder))
+  run.facts.set(cachedRegistriesFact, readCachedRegistries(run.stateFolder))
   return node => [
     ...(isUpstream ? upstreamRegistries(run.view(node), new Late('mirrors', () => mirrors)) : []),
     otherRegistries(run.view(node)),

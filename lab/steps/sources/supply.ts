@@ -10,6 +10,7 @@ import { cacheFolder } from '../../../engine/state/folders.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { etcdGroup } from '../../../kube/control-plane/etcd.ts'
 import { loadedImagesFact, readLoaded } from '../../../kube/images/loaded.ts'
+import { cachedRegistriesFact, readCachedRegistries } from '../../../kube/images/public-in-registry.ts'
 import { softwareOf } from '../../../kube/lab-versions.ts'
 import { upstreamVersion } from '../../../kube/package-lists.ts'
 import {
@@ -70,6 +71,7 @@ export function supply(): Step {
       await keepUnloggedImages(run)
       await recordParts(run, { hasBooted: true })
       await provideRegistry(run)
+      run.facts.set(cachedRegistriesFact, readCachedRegistries(run.stateFolder))
       run.facts.set(
         loadedImagesFact,
         readLoaded(run.stateFolder).images.map(({ name }) => name),

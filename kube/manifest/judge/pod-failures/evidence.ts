@@ -207,12 +207,16 @@ export async function readEvidence(
 export const isPullFailure = (reason: string | undefined): boolean =>
   reason === 'ErrImagePull' || reason === 'ImagePullBackOff'
 
-/** Prints what the last host in line, which is the registry itself, has last answered for this manifest. */
+/**
+ * Prints what the registry itself has last answered for this manifest. It is the last host in line, unless the lab's cache
+ * follows it. containerd adds `?ns=` to its requests to mirrors.
+ */
 const lastAnswerScript = (path: string): string =>
-  sh`journalctl --unit containerd --since -10min --output cat | grep 'fetch failed' | grep -E ${`${path}[?"]`} | tail -n 1`
+  sh`journalctl --unit containerd --since -10min --output cat | grep -vF /v2/public/ |
+  grep -E ${`fetch failed.*${path}[?"]|trying next host.*${path}"`} | tail -n 1`
 
 /**
- * The registry's own error behind a "not found". containerd asks the lab's registry and the mirrors first, and prefers
+ * The registry's own error behind a "not found". containerd also asks the lab's registry and the mirrors, and prefers
  * their 404 to a request that has failed; only its log has both. Undefined if the registry itself has answered 404.
  */
 export async function readHiddenPullError(nodes: Nodes, pod: Pod): Promise<string | undefined> {

@@ -8,6 +8,7 @@ export interface Row extends Omit<Cause, 'message'> {
 }
 
 export const correctImage = "Correct the image's name, build it under the app's `images:`, or add an image pull Secret."
+const avoidLimit = 'Set a login or a mirror in upstream.registries (docs/guides/network.md), or try again later.'
 const reachRegistry = 'Check that the nodes reach the registry. For a proxy or a mirror, see docs/guides/network.md.'
 
 /** The registry may be a workload that is starting. */
@@ -18,7 +19,7 @@ export const pullErrors: readonly Row[] = [
   {
     pattern: /toomanyrequests|429 Too Many Requests/i,
     seconds: 15,
-    next: "The registry's rate limit is reached. Set a login or a mirror in upstream.registries (docs/guides/network.md), or try again later.",
+    next: `The registry's rate limit is reached. ${avoidLimit}`,
   },
   {
     pattern: /no match for platform/,
@@ -44,6 +45,18 @@ export const pullErrors: readonly Row[] = [
     pattern: /access denied|401 Unauthorized|403 Forbidden/,
     seconds: 15,
     next: 'The image needs a login, or does not exist. Correct its name, add an image pull Secret, or set a login in upstream.registries.',
+  },
+  // The registry has resolved the name. If no host then serves the content, containerd reports only the first one's 404.
+  {
+    pattern: /content at \S+\/v2\/(loaded|public)\/\S+\/manifests\/\S+ not found/,
+    seconds: 15,
+    next: `The registry has the image but does not send it, as when its rate limit is reached. ${avoidLimit}`,
+  },
+  { pattern: /content at \S+\/v2\/(loaded|public)\/\S+\/blobs\/\S+ not found/, seconds: 20, ...unreachable },
+  {
+    pattern: /unexpected commit (digest|size)|failed size validation/,
+    seconds: 15,
+    next: "A layer arrived damaged. If the lab's cache has it, `up` fetches it again.",
   },
   // An image that andamio builds. Restored pods pull it before it is pushed; the kubelet backs off for up to 300 s.
   {
