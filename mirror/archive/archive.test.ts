@@ -3,10 +3,14 @@ import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, readlink, stat, symlink, truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, test } from 'vitest'
+import { serve } from '../../engine/connection/testing/http.ts'
+import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
 import { write } from '../../engine/testing/files.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
+import { PublicImageCache } from '../../kube/images/public-cache.ts'
+import { Hub } from '../../kube/registry/testing/hub.ts'
 import { kernelChoiceFile } from '../kernel-source.ts'
 import { folderOf } from '../step-key.ts'
 import { buildOptions, stepOf } from '../testing/fixtures.ts'
@@ -56,6 +60,29 @@ test('an import restores modes, links and holes, and a second one adds nothing',
   expect([size, blocks < 1000, mode & 0o100]).toEqual([2 ** 26, true, 0o100])
   expect(await readlink(join(imported, 'link'))).toBe('/usr/bin/env')
   expect(await importInto()).toMatchObject({ steps: 0, images: 0 })
+})
+
+test('an archive has the public images that it is given, and no others of the cache', async () => {
+  const [hub, { signal }] = [new Hub(), new AbortController()]
+  const authority = await createCaCertificate('hub', 2)
+  const pair = await createServerCertificate(authority, ['127.0.0.1'], 2)
+  const settings = { mirror: await serve(hub.respond, pair), ca: authority.certificate }
+  const pull = (name: string) =>
+    new PublicImageCache(at('teacher'), signal, { freeBytes: 0 }).pull({
+      name: `docker.io/${name}`,
+      platform: 'linux/amd64',
+      digest: hub.push(name).digest,
+      settings,
+    })
+  const [image] = [await pull('ana/web:1'), await pull('ana/other:1')]
+  const publicImages = image ? [image] : []
+  await writeArchive(at('class.tar'), { steps, addImages: async () => [], publicImages }, buildOptions(at('teacher')))
+  expect([(await importInto()).images, (await importInto()).images]).toEqual([1, 0])
+  const student = new PublicImageCache(at('student'), signal)
+  expect(['web', 'other'].map(name => student.find(`docker.io/ana/${name}:1`, 'linux/amd64'))).toEqual([
+    image,
+    undefined,
+  ])
 })
 
 test("an archive names the kernel's source, but no path of the exporter", async () => {

@@ -3,6 +3,8 @@ import { join } from 'node:path'
 import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
 import { fillFileAtomically, readJson } from '../../engine/state/atomic.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
+import { PublicImageCache } from '../../kube/images/public-cache.ts'
+import type { PublicImage } from '../../kube/registry/public-images.ts'
 import type { BuildOptions } from '../build-step.ts'
 import { kernelChoiceFile } from '../kernel-source.ts'
 import { thisRelease } from '../lab-parts.ts'
@@ -18,18 +20,22 @@ interface Contents {
   readonly versions?: Manifest['versions']
   /** Puts the images into the archive's cache, and returns their names. */
   addImages(cache: ImageCache): Promise<Manifest['images']>
+  /** Images of this machine's cache. */
+  readonly publicImages?: readonly PublicImage[]
 }
 
 /** Writes a mirror archive. The file appears only when it is complete. */
 export function writeArchive(
   file: string,
-  { steps, versions, addImages }: Contents,
+  { steps, versions, addImages, publicImages = [] }: Contents,
   options: BuildOptions,
 ): Promise<void> {
   const { cacheFolder, signal } = options
   return withStagingFolder(options, async staging => {
     const imagesFolder = join(staging, imagesMember)
     await mkdir(imagesFolder)
+    const archived = new PublicImageCache(imagesFolder, signal, { freeBytes: 0 })
+    for (const image of publicImages) await archived.add(image, new PublicImageCache(cacheFolder, signal))
     const kernelChoice = readJson<Manifest['kernelChoice']>(kernelChoiceFile(cacheFolder))
     const manifest: Manifest = {
       format: 1,
@@ -37,6 +43,7 @@ export function writeArchive(
       versions,
       steps: {},
       images: await addImages(new ImageCache(imagesFolder)),
+      publicImages: publicImages.map(({ name, platform }) => ({ name, platform })),
       checksums: {},
       // The path of the source package holds only on this machine.
       kernelChoice: kernelChoice && { ...kernelChoice, archive: '' },

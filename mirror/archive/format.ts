@@ -9,7 +9,7 @@ import type { BuildOptions } from '../build-step.ts'
 import { forEachWithProgress } from './progress.ts'
 
 export const manifestName = 'mirror.json'
-/** The archive member that holds an `ImageCache`. */
+/** The archive member that holds an `ImageCache` and a `PublicImageCache`. */
 export const imagesMember = 'images'
 export const fileOf = (member: string): string => `${member}.tar.gz`
 
@@ -20,6 +20,8 @@ export const manifestSchema = z.object({
   /** Cache key of each step, by name. */
   steps: z.record(fileName, z.string()),
   images: z.array(z.object({ name: fileName, tag: fileName })),
+  /** The apps' public images. They are in the member of the images, where releases up to 0.10.0 ignore them. */
+  publicImages: z.array(z.object({ name: z.string(), platform: z.string() })).optional(),
   /** The exporter's release, and the versions in the steps. Releases up to 0.6.0 wrote neither. */
   release: z.string().optional(),
   versions: labVersionsSchema.optional(),
@@ -30,7 +32,7 @@ export const manifestSchema = z.object({
 })
 
 export type Manifest = z.infer<typeof manifestSchema>
-export type Contents = Pick<Manifest, 'steps' | 'images' | 'release' | 'versions'>
+export type Contents = Pick<Manifest, 'steps' | 'images' | 'publicImages' | 'release' | 'versions'>
 
 /** Runs tar. Throws if the disk is full or tar did not run; other failures are left to the caller. */
 export async function tryTar(args: readonly string[], signal: AbortSignal): Promise<ToolResult> {

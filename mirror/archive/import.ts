@@ -4,6 +4,7 @@ import { hashOfFile } from '../../engine/archive/hash-of-file.ts'
 import { type AndamioError, usageError } from '../../engine/errors.ts'
 import { writeFileAtomically } from '../../engine/state/atomic.ts'
 import { ImageCache } from '../../kube/images/image-cache.ts'
+import { PublicImageCache } from '../../kube/images/public-cache.ts'
 import { stepsToBuild } from '../build-mirror.ts'
 import type { BuildOptions } from '../build-step.ts'
 import { setsOfArchive } from '../earlier-parts.ts'
@@ -59,7 +60,10 @@ export async function importArchive(
       await rm(packed)
     })
 
-    const images = await copyImages(file, manifest, new ImageCache(join(staging, imagesMember)), destination.images)
+    const unpacked = join(staging, imagesMember)
+    const images =
+      (await copyImages(file, manifest, new ImageCache(unpacked), destination.images)) +
+      (await copyPublicImages(file, manifest, unpacked, options))
     if (steps.includes(kernel)) recordKernelChoice(manifest, cacheFolder)
     for (const step of steps) {
       const folder = await folderOf(cacheFolder, step)
@@ -143,6 +147,25 @@ async function copyImages(file: string, { images }: Manifest, from: ImageCache, 
     copied++
   }
   return copied
+}
+
+async function copyPublicImages(
+  file: string,
+  { publicImages = [] }: Manifest,
+  unpacked: string,
+  { cacheFolder, signal }: BuildOptions,
+): Promise<number> {
+  const [from, to] = [
+    new PublicImageCache(unpacked, signal),
+    new PublicImageCache(cacheFolder, signal, { freeBytes: 0 }),
+  ]
+  const lacking = publicImages.filter(({ name, platform }) => !to.find(name, platform))
+  for (const { name, platform } of lacking) {
+    const image = from.find(name, platform)
+    if (!image) throw damagedArchiveError(file, `it lacks the image ${name}`)
+    await to.add(image, from)
+  }
+  return lacking.length
 }
 
 interface Entry {

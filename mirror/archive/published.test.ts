@@ -175,6 +175,14 @@ test('an archive that was not seen yet may have the images that are missing', as
   expect([await mayHave([]), await mayHave([{ name: 'volumes', tag: '1' }])]).toEqual([false, true])
 })
 
+test('an archive may have a public image until an import has shown that it lacks it', async () => {
+  const missing = { steps: [], images: [], pulled: ['docker.io/library/postgres:17'] }
+  const mayHave = () => mayContainMissing({ archive: '', sha256 }, missing, at('student'))
+  expect(await mayHave()).toBe(true)
+  await take(sending())
+  expect(await mayHave()).toBe(false)
+})
+
 test("a proxy's refusal of the login is named at once", async () => {
   let requests = 0
   vi.stubEnv('http_proxy', await serve((_, response) => void response.writeHead(407, { 'x-count': ++requests }).end()))

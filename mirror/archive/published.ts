@@ -22,6 +22,8 @@ import { type Destination, importArchive } from './import.ts'
 export interface Missing {
   readonly steps: readonly MirrorStep[]
   readonly images: Readonly<Manifest['images']>
+  /** Names of images that pods pull. */
+  readonly pulled?: readonly string[]
 }
 
 export const isUrl = (archive: string): boolean => /^https?:\/\//.test(archive)
@@ -49,7 +51,9 @@ export async function mayContainMissing(
   cacheFolder: string,
 ): Promise<boolean> {
   const contents = readPublishedContents(published, cacheFolder)
-  if (!contents) return missing.steps.length + missing.images.length > 0
+  const { pulled = [] } = missing
+  if (!contents) return missing.steps.length + missing.images.length + pulled.length > 0
+  if (contents.publicImages?.some(({ name }) => pulled.includes(name))) return true
   for (const step of missing.steps) if (contents.steps[step.name] === (await keyOf(step, cacheFolder))) return true
   const fallbacks = setsOfArchive(contents).flatMap(({ parts }) =>
     missing.steps.flatMap(({ name }) => parts[name] ?? []),

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises'
 import { basename } from 'node:path'
 import { hashOfFile } from '../../../engine/archive/hash-of-file.ts'
-import { usageError } from '../../../engine/errors.ts'
+import { AndamioError, usageError } from '../../../engine/errors.ts'
 import { calledAs } from '../../../engine/inventory/called-as.mjs'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
@@ -12,10 +12,16 @@ import { counted, megabytes } from '../../../engine/report/text.ts'
 import { quote } from '../../../engine/shell/quote.ts'
 import { writeFileAtomically } from '../../../engine/state/atomic.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
+import { findMirrorBaseImage } from '../../../kube/images/base-images.ts'
 import { buildsFor, withBuiltImage } from '../../../kube/images/build.ts'
+import { registryOf } from '../../../kube/images/build-failures.ts'
 import type { ImageContext } from '../../../kube/images/context.ts'
 import type { ImageCache } from '../../../kube/images/image-cache.ts'
+import { shortenName } from '../../../kube/images/loaded.ts'
+import { PublicImageCache } from '../../../kube/images/public-cache.ts'
 import { currentVersions } from '../../../kube/lab-versions.ts'
+import { isInternalRegistry } from '../../../kube/registry/inspect.ts'
+import type { PublicImage } from '../../../kube/registry/public-images.ts'
 import { desiredVersion } from '../../../kube/source.ts'
 import { writeArchive } from '../../../mirror/archive/export.ts'
 import { importArchive } from '../../../mirror/archive/import.ts'
@@ -27,7 +33,7 @@ import { gatewayCrds } from '../../../mirror/gateway-api.ts'
 import { crictlProgram } from '../../../mirror/go-modules.ts'
 import { stepsForVersion } from '../../../mirror/kubernetes-versions.ts'
 import { everyStep } from '../../../mirror/steps.ts'
-import { allImages } from '../../../roles/images/role.ts'
+import { allImages, platformOf } from '../../../roles/images/role.ts'
 import { findPlatform } from '../../inventory/platform.ts'
 import { chooseBuild, downloadAddOnsToExport } from '../../steps/sources/add-ons.ts'
 import { listKernelsToExport } from '../../steps/sources/hypervisor.ts'
@@ -39,11 +45,14 @@ import {
   provisionerImage,
 } from '../../steps/sources/mirror.ts'
 import { partsOfRun } from '../../steps/sources/parts.ts'
+import { explainFailedFetch } from '../../steps/sources/public-images.ts'
+import { listPulledByApps, pullSettingsOf } from '../../steps/sources/pulled-images.ts'
 
 /** Builds everything that the inventory's lab would build on this machine, and writes it to one file. */
 export const exportMirror = (file: string): Step =>
   archiveStep('Export the mirror', async (run, options) => {
     await refuseUnwritable(file, /^mirror\.json/)
+    const ofPods = await pullPublicImages(run, options)
     await downloadAddOnsToExport(run, options)
     const versions = { ...currentVersions, kubernetes: desiredVersion(run.view(sharedTarget)) }
     const tools = run.lab.source === 'mirror' ? [crictlProgram] : []
@@ -59,17 +68,19 @@ export const exportMirror = (file: string): Step =>
     partsOfRun(run).use(undefined)
     await buildMirror(options, steps)
     const images = listImages(run, provisionerImage())
+    const pulled = [...ofPods, ...(await pullBases(run, options))]
+    const publicImages = [...new Map(pulled.map(image => [`${image.name} ${image.platform}`, image])).values()]
     const addImages = async (cache: ImageCache) => {
       await forEachWithProgress({ task: 'Building images', unit: 'images', concurrency: 1 }, images, options, context =>
         withBuiltImage(context, image => cache.save(context, image), buildEnvironmentOf(run)),
       )
       return images.map(({ name, tag }) => ({ name, tag }))
     }
-    await writeArchive(file, { steps, versions, addImages }, options)
+    await writeArchive(file, { steps, versions, addImages, publicImages }, options)
     const { size } = await stat(file)
     const sha256 = await hashOfFile(file, 'sha256', 'hex')
     return [
-      `Wrote ${file}: ${counted(steps.length, 'part')} and ${counted(images.length, 'image')}, ${megabytes(size)}.`,
+      `Wrote ${file}: ${counted(steps.length, 'part')} and ${counted(images.length + publicImages.length, 'image')}, ${megabytes(size)}.`,
       `SHA-256: ${sha256}`,
       `On the other machines: ${calledAs('mirror')} --import ${quote(basename(file))}`,
       'Or put it on a web server, and add this to the inventory on those machines:',
@@ -78,6 +89,48 @@ export const exportMirror = (file: string): Step =>
       `  sha256: ${sha256}`,
     ]
   })
+
+/** Pulls the apps' public images into this machine's cache, and warns of the others. Throws `registry-unreachable`. */
+async function pullPublicImages(run: Run, options: BuildOptions): Promise<readonly PublicImage[]> {
+  const cache = new PublicImageCache(options.cacheFolder, run.signal)
+  const platform = platformOf(run.view(sharedTarget))
+  const names = listPulledByApps(run).map(({ name }) => name)
+  const pulled: PublicImage[] = []
+  async function pull(name: string): Promise<void> {
+    const image = await cache.fetch(name, platform, pullSettingsOf(run, name)).catch(error => {
+      run.signal.throwIfAborted()
+      throw notPulled(name, error)
+    })
+    const warning = `The archive lacks ${shortenName(name)}, which is no public image for ${platform}. Each lab pulls it.`
+    if (image) pulled.push(image)
+    else run.ending.warn(warning)
+  }
+  if (names.length > 0)
+    await forEachWithProgress({ task: 'Pulling images', unit: 'images', concurrency: 1 }, names, options, pull)
+  return pulled
+}
+
+const notPulled = (name: string, error: unknown): AndamioError =>
+  new AndamioError({
+    code: 'registry-unreachable',
+    message: `The image ${shortenName(name)} could not be pulled for the archive`,
+    place: 'this machine',
+    cause: explainFailedFetch(error),
+    next: 'Run the command again later, or set a login or a mirror in upstream.registries (docs/guides/network.md).',
+  })
+
+/** The public base images that the mirror lacks. Only an edit needs them, so one that cannot be pulled is left out. */
+async function pullBases(run: Run, { cacheFolder }: BuildOptions): Promise<readonly PublicImage[]> {
+  const cache = new PublicImageCache(cacheFolder, run.signal)
+  const pulled: PublicImage[] = []
+  for (const image of listImages(run))
+    for (const { reference, platform = image.platform } of image.bases) {
+      if (findMirrorBaseImage(reference) || isInternalRegistry(registryOf(reference))) continue
+      const base = await cache.fetch(reference, platform, pullSettingsOf(run, reference)).catch(() => undefined)
+      if (base) pulled.push(base)
+    }
+  return pulled
+}
 
 /** Adds an archive to the cache, and reports what the inventory's lab would still have to build. */
 export const importMirror = (file: string): Step =>
