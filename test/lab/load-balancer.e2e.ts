@@ -71,6 +71,12 @@ test(
     expect.soft(changedIds(await lab.succeed('up')), 'changes of a second up').toEqual([])
     for (const command of ['status', 'drift']) expect.soft((await lab.run(command)).exit, command).toBe(0)
 
+    const forward = lab.start('forward')
+    await forward.until(event => event.type === 'notice' && !!event.data?.forwards)
+    expect.soft(await Promise.all([addressOf('bastion'), '127.0.0.1:18081'].map(get)), 'forward').toEqual([200, 200])
+    forward.kill('SIGINT')
+    await forward.done
+
     await apply(web)
     expect.soft(await get(`${node}:80`), 'after kubectl apply').toBe(200)
     await lab.kubectl('delete service web')
@@ -88,8 +94,9 @@ test(
     // Each of these commands logs in with SSH, and connects to the API server.
     await apply(balancer('web', [22, 6443]))
     await expect.poll(() => read('service web', '..conditions[0].message'), patient).toContain('belongs to the node')
+    await lab.succeed('stop')
     await lab.succeed('up', '--yes')
-    expect(await get(`${node}:80`), 'after up has undone the edit').toBe(200)
+    expect(await Promise.all(addresses.map(get)), 'after stop and up').toEqual([200, 200, 200, 200, 0])
   },
   firstUp,
 )
