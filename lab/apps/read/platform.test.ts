@@ -9,7 +9,7 @@ import { softwareFact, softwareOf } from '../../../kube/lab-versions.ts'
 import { findWithheldReason } from '../../../kube/manifest/ingress-access.ts'
 import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
-import { ingress, objectOf, service, textOf, withMetadata } from '../../../kube/manifest/testing/objects.ts'
+import { deployment, ingress, objectOf, service, textOf, withMetadata } from '../../../kube/manifest/testing/objects.ts'
 import { systemsFact, systemsOf } from '../../../kube/systems/system.ts'
 import { labObjects } from '../../../roles/manifests/role.ts'
 import { type LabFixture, viewOf } from '../../../roles/testing/role-fixture.ts'
@@ -177,6 +177,13 @@ describe('a LoadBalancer', () => {
     const objects = [balancer('server', 32001), balancer('late', 32002), balancer('closed', 32003, ranges), web]
     const { find } = await plan([...objects, service('broker', 32002)])
     expect(objects.map(({ metadata }) => nodePortsOf(find(metadata.name)))).toEqual([[32001], [], [], []])
+  })
+
+  test('that answers only beside its pods gets that NodePort only if they read the address of their node', async () => {
+    const local = balancer('server', 32001, { externalTrafficPolicy: 'Local' })
+    const env = [{ name: 'NODE', valueFrom: { fieldRef: { fieldPath: 'status.hostIP' } } }]
+    const plans = [await plan([local]), await plan([local, deployment('pods', { container: { env } })])]
+    expect(plans.map(({ find }) => nodePortsOf(find('server')))).toEqual([[], [32001]])
   })
 
   test('has its ports reserved, unless the node or another Service has one of them', async () => {

@@ -82,11 +82,17 @@ export function adaptToPlatform(
   return [...needs.keys()]
 }
 
+const readsNodeAddress = (object: AnyObject): boolean =>
+  stringsAt(podSpecOf(object), 'containers.env.valueFrom.fieldRef.fieldPath').includes('status.hostIP')
+
 /** A server that announces a port such as 32001 is looked for at that port of a node, and not at a random one. */
 function pinNodePorts(service: AnyObject, lab: Objects, { notes }: Findings): void {
   if (!/^(NodePort|LoadBalancer)$/.test(stringsAt(service, 'spec.type').join())) return
   // Everybody gets in at a NodePort.
   if (hasSourceRanges(service)) return
+  // Such a NodePort answers only on the nodes of its pods, and would keep service-lb from serving the port.
+  const isLocal = isLoadBalancer(service) && fieldAt(service, ['spec', 'externalTrafficPolicy']) === 'Local'
+  if (isLocal && !lab.objects.some(readsNodeAddress)) return
   const taken = lab.objects.flatMap(nodePortsOf)
   for (const entry of valuesAt(service, 'spec.ports').filter(isMapping)) {
     const { port, nodePort } = entry
