@@ -66,6 +66,13 @@ step("a student's own controllers end the warnings", async () => {
   await expect.poll(listWarnings, patient).toEqual([])
 })
 
+step('source ranges that a NodePort bypasses are named', async () => {
+  const ports = [{ port: 32001, nodePort: 32001 }]
+  const spec = { type: 'LoadBalancer', ports, loadBalancerSourceRanges: ['192.0.2.0/24'] }
+  await session.writer.apply(objectOf('v1', 'Service', 'closed', { spec }))
+  expect(await listWarnings()).toEqual([expect.stringMatching(/^Service default\/closed: Delete the Service/)])
+})
+
 test('kubectl deletes in the chosen namespace, and takes no shortcut to another cluster or inventory', async () => {
   vi.stubEnv('XDG_STATE_HOME', root)
   const inventory = join(root, 'lab.yaml')

@@ -8,8 +8,9 @@ import { type AnyObject, type KindRef, refOf, showRef } from '../../../kube/api/
 import { type ClusterReader, listWorkloads } from '../../../kube/api/reader.ts'
 import { findWithheldReason } from '../../../kube/manifest/ingress-access.ts'
 import { ownerLabelOf, ownerOf } from '../../../kube/manifest/ownership.ts'
+import { fieldAt } from '../../../kube/manifest/read/parsed.ts'
 import { stringsAt, valuesAt } from '../../../kube/manifest/references.ts'
-import { findRefusal } from '../../../systems/service-lb/ports.ts'
+import { findRefusal, hasSourceRanges } from '../../../systems/service-lb/ports.ts'
 import { systems } from '../../inventory/lab-systems.ts'
 
 type Lab = Run['lab']
@@ -127,6 +128,20 @@ const rules: readonly Rule[] = [
         instead: lab.provider === 'ec2' ? 'Use its NodePort, or add it to an app, whose ports are opened.' : undefined,
       }
     },
+  },
+  {
+    apiVersion: 'v1',
+    kind: 'Service',
+    addon: 'service-lb',
+    effect: 'its source ranges do not hold, because its port is also its NodePort',
+    isWaiting: service =>
+      hasSourceRanges(service) &&
+      valuesAt(service, 'spec.ports').some(port => fieldAt(port, ['port']) === fieldAt(port, ['nodePort'])),
+    judge: async waiting => ({
+      // The rule above names those that have no external IP.
+      unserved: waiting.filter(service => !findRefusal(service)),
+      instead: 'Delete the Service with kubectl, and create it again from a manifest without that nodePort.',
+    }),
   },
 ]
 
