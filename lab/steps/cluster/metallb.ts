@@ -36,8 +36,9 @@ export const forgetMetalLb = (): Step =>
   defineStep({
     title: 'Forget a MetalLB that is removed',
     async perform(run: Run): Promise<void> {
-      if (run.options.check || run.options.onlyRoles || run.hosts.isPartial || usesMetalLb(run)) return
-      await rm(tokensOf(run), { force: true })
+      const { options, hosts, ending } = run
+      const hasPruned = !options.check && !options.onlyRoles && !hosts.isPartial && ending.reportedFailures.length === 0
+      if (hasPruned && !usesMetalLb(run)) await rm(tokensOf(run), { force: true })
     },
   })
 
