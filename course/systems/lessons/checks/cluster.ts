@@ -89,7 +89,9 @@ export const cluster: readonly Lesson[] = [
       if (systemsOf(run.view(sharedTarget)).some(({ system }) => system.name === 'load-balancers'))
         await sandbox.until('an external IP', async () => ((await readAddress()) ? true : 'MetalLB has assigned none'))
       const address = await readAddress()
-      if (address !== undefined) await untilAllRespond(run, [`http://${address}/`], limitSeconds)
+      // A security group opens only the ports of the apps' Services.
+      if (address !== undefined && run.lab.provider !== 'ec2')
+        await untilAllRespond(run, [`http://${address}/`], limitSeconds)
 
       await writer.patch(serviceRef, { spec: { type: 'ClusterIP' } })
       await sandbox.until('the nodes to close the port', async () => {
