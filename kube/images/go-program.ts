@@ -125,14 +125,19 @@ async function chooseGo({ name }: ImageSource, toolchain?: GoToolchainSource): P
   const { code, stdout, stderr } = await tryTool('go', ['version'], { timeoutSeconds: 20 })
   const isTooOld = Number(/\bgo1\.(\d+)/.exec(stdout)?.[1]) < oldestGoMinor
   const isUsable = code === 0 && !isTooOld
-  // Without a network, the installed Go may still be new enough for this module.
-  if (toolchain && (await toolchain.canFetch()))
-    return () => toolchain.fetch().catch(error => (isUsable ? {} : Promise.reject(error)))
+  const offline = `Without a network, import a mirror archive of this release that has the image ${name}.`
+  function fallBack(error: unknown): GoVariables {
+    // The installed Go may still be new enough for this module.
+    if (isUsable) return {}
+    if (!(error instanceof AndamioError)) throw error
+    throw new AndamioError({ ...error.failure, next: `${error.failure.next ?? ''} ${offline}`.trim() }, error.exit)
+  }
+  if (toolchain && (await toolchain.canFetch())) return () => toolchain.fetch().catch(fallBack)
   if (isUsable) return async () => ({})
   throw new AndamioError({
     code: 'go-missing',
     message: `The image ${name} contains a Go program, and Go is ${isTooOld ? 'too old' : 'not installed'} here.`,
     cause: (isTooOld ? stdout : stderr).trim(),
-    next: 'Install Go 1.27 or newer (https://go.dev/dl), or set `source: upstream`: a host of the lab then builds the images.',
+    next: `Install Go 1.27 or newer (https://go.dev/dl), or set \`source: upstream\`: a host of the lab then builds the images. ${offline}`,
   })
 }
