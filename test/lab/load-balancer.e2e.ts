@@ -1,14 +1,21 @@
 /** A LoadBalancer answers where `up` says, without MetalLB, for the sources that it names, and after work with kubectl. */
 import { Resolver } from 'node:dns/promises'
 import { join } from 'node:path'
-import { expect, test } from 'vitest'
+import { isDeepStrictEqual } from 'node:util'
+import { expect, test, vi } from 'vitest'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { deployment, objectOf, textOf } from '../../kube/manifest/testing/objects.ts'
 import { firstUp, useLab } from '../support/lab-fixture.ts'
 import { changedIds } from '../support/run-playbook.ts'
 
 const lab = useLab()
-const patient = { timeout: 30_000 }
+
+/** Like `expect.poll`, but the test goes on after a failure. */
+async function expectSoon(what: string, read: () => Promise<unknown>, wanted: unknown): Promise<void> {
+  const isThere = async () => isDeepStrictEqual(await read().catch(String), wanted)
+  await vi.waitUntil(isThere, { timeout: 30_000, interval: 500 }).catch(() => undefined)
+  expect.soft(await read().catch(String), what).toEqual(wanted)
+}
 
 const balancer = (name: string, ports: readonly number[], spec: object = {}) =>
   objectOf('v1', 'Service', name, {
@@ -68,7 +75,8 @@ test(
     expect.soft(await read('services', '..ingress[*].ip')).toBe(Array(3).fill(node).join(' '))
     expect.soft(await lab.kubectl('get services,daemonsets -A -o yaml')).not.toMatch(/externalIPs|speaker/)
 
-    expect.soft(changedIds(await lab.succeed('up')), 'changes of a second up').toEqual([])
+    const again = await lab.up()
+    expect.soft([again.exit, changedIds(again)], 'a second up').toEqual([0, []])
     for (const command of ['status', 'drift']) expect.soft((await lab.run(command)).exit, command).toBe(0)
 
     const forward = lab.start('forward')
@@ -80,22 +88,23 @@ test(
     await apply(web)
     expect.soft(await get(`${node}:80`), 'after kubectl apply').toBe(200)
     await lab.kubectl('delete service web')
-    await expect.poll(() => get(`${node}:80`), patient).toBe(0)
+    await expectSoon('after kubectl delete', () => get(`${node}:80`), 0)
     await apply(web)
-    await expect.poll(() => get(`${node}:80`), patient).toBe(200)
+    await expectSoon('after it is created again', () => get(`${node}:80`), 200)
 
-    const dns = { selector: { 'k8s-app': 'kube-dns' }, ports: [{ port: 5353, targetPort: 53, protocol: 'UDP' }] }
+    const dns = { selector: { 'k8s-app': 'kube-dns' }, ports: [{ port: 18053, targetPort: 53, protocol: 'UDP' }] }
     await apply({ ...balancer('dns', [], dns), metadata: { name: 'dns', namespace: 'kube-system' } })
     const resolver = new Resolver({ timeout: 2000, tries: 1 })
-    resolver.setServers([`${node}:5353`])
+    resolver.setServers([`${node}:18053`])
     const clusterIp = await read('service web', '.spec.clusterIP')
-    await expect.poll(() => resolver.resolve4('web.default.svc.cluster.local'), patient).toEqual([clusterIp])
+    await expectSoon('UDP', () => resolver.resolve4('web.default.svc.cluster.local'), [clusterIp])
 
     // Each of these commands logs in with SSH, and connects to the API server.
     await apply(balancer('web', [22, 6443]))
-    await expect.poll(() => read('service web', '..conditions[0].message'), patient).toContain('belongs to the node')
+    const readMessage = () => read('service web', '..conditions[0].message')
+    await expectSoon('a port of the node', readMessage, 'the port 22/TCP belongs to the node')
     await lab.succeed('stop')
-    await lab.succeed('up', '--yes')
+    expect.soft((await lab.up()).exit, 'up after stop').toBe(0)
     expect(await Promise.all(addresses.map(get)), 'after stop and up').toEqual([200, 200, 200, 200, 0])
   },
   firstUp,
