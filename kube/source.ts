@@ -6,7 +6,15 @@ import { type Eventual, Late } from '../engine/resource/late.ts'
 import type { AptPackage } from '../engine/resources/apt-packages.ts'
 import { controlPlaneGroup } from './api/cluster.ts'
 import { softwareOf } from './lab-versions.ts'
-import { imagesOf, kubernetesImages, minorOf, versions } from './versions.ts'
+import {
+  componentVersionsOf,
+  corednsImage,
+  etcdImage,
+  imagesOf,
+  kubernetesImages,
+  minorOf,
+  versions,
+} from './versions.ts'
 
 /** URL of an apt repository's server, and its signing key. */
 export interface AptOrigin {
@@ -43,6 +51,8 @@ export interface Source {
   readonly crictlPath?: string
   /** Upstream only, while the key of `kubernetes` has expired: installs its packages without the repository. */
   readonly installReleased?: (on: HostWriter, versions: VersionsByPackage) => Promise<void>
+  /** Upstream only: installs containerd from its makers' release. Returns false if that is out of reach. */
+  readonly installContainerd?: (on: HostWriter) => Promise<boolean>
 }
 
 /** `{ kubeadm: '1.36.8' }`. */
@@ -108,9 +118,17 @@ export function versionOf(view: RoleView, product: keyof PackageVersions): Event
   })
 }
 
-/** The images of a cluster's own pods, with the lab's version of Flannel. */
-export const clusterImages = (view: Pick<RoleView, 'lab'>): ReturnType<typeof imagesOf> =>
-  imagesOf(view.lab.source, softwareOf(view).versions.flannel)
+/** The images of a cluster's own pods, in the lab's versions. For upstream's patch of Kubernetes, see `kubernetesImage`. */
+export function clusterImages(view: Pick<RoleView, 'lab'>): ReturnType<typeof imagesOf> {
+  const kubernetes = desiredVersion(view)
+  const { etcd, coredns } = componentVersionsOf(kubernetes)
+  return {
+    ...imagesOf(view.lab.source, softwareOf(view).versions.flannel),
+    ...kubernetesImages(kubernetes),
+    etcd: etcdImage(etcd),
+    coredns: corednsImage(coredns),
+  }
+}
 
 /** A Kubernetes image in the version that the host gets. */
 export function kubernetesImage(view: RoleView, name: keyof ReturnType<typeof kubernetesImages>): Eventual<string> {

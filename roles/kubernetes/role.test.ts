@@ -1,6 +1,7 @@
 import { expect, test, vi } from 'vitest'
-import { type AnyResource, flatResources, present } from '../../engine/resource/resource.ts'
-import { minorOf, versions } from '../../kube/versions.ts'
+import { type AnyResource, absent, flatResources, present } from '../../engine/resource/resource.ts'
+import { softwareFact, softwareOf } from '../../kube/lab-versions.ts'
+import { corednsImage, etcdImage, minorOf, versions } from '../../kube/versions.ts'
 import { containerd } from '../containerd/role.ts'
 import { nodeTools } from '../node-tools/role.ts'
 import { changesOnEmptyHost, names, resourcesOf, viewOf } from '../testing/role-fixture.ts'
@@ -44,6 +45,16 @@ test('installs the patch that was selected for a host from upstream; another pat
   const older = Object.fromEntries(['kubeadm', 'kubelet', 'kubectl'].map(name => [name, installed('1.38.1-1.1')]))
   const is = present({ ...older, 'kubernetes-cni': installed('1.9.0-1.1') })
   expect(resources[0]?.diff(is, { change: () => false })).toEqual([])
+})
+
+test('the tools of a lab of an earlier minor come from its own images', () => {
+  const software = softwareOf(viewOf({ host: 'cp' }))
+  const facts = { [softwareFact]: { ...software, versions: { ...software.versions, kubernetes: '1.36.8' } } }
+  const resources = resourcesOf(nodeTools, { host: 'cp', facts }).filter(({ id }) => id.startsWith('of '))
+  const pulled = resources.flatMap(({ diff }) =>
+    diff(absent, { change: () => false }).map(({ attribute }) => attribute),
+  )
+  expect(pulled).toEqual(expect.arrayContaining([etcdImage('3.6.8'), corednsImage('1.14.2')]))
 })
 
 test('without a usable repository, the missing packages come from their makers', async () => {

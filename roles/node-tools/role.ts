@@ -14,7 +14,7 @@ import { manifestsRoot } from '../../kube/manifest/folders.ts'
 import { listFolder } from '../../kube/manifest/read/files.ts'
 import { podNetworkOf } from '../../kube/nodes/pod-network.ts'
 import { clusterImages, desiredVersion, kubernetesImage, sourceOf } from '../../kube/source.ts'
-import { images, minorOf } from '../../kube/versions.ts'
+import { minorOf } from '../../kube/versions.ts'
 import { orReleased } from '../kubernetes/role.ts'
 import { copyEtcdToolsScript, crictlSettings } from './tools.ts'
 
@@ -26,11 +26,11 @@ export const nodeTools = defineRole({
   resources: (_, view) => [
     crictl(view),
     file({ ...crictlSettings, once: true }),
-    etcdTools(),
+    etcdTools(clusterImages(view).etcd),
     view.groups.includes(controlPlaneGroup) && [
       imagesPulled('of the control plane', [
         ...(['apiServer', 'controllerManager', 'scheduler'] as const).map(name => kubernetesImage(view, name)),
-        images.coredns,
+        clusterImages(view).coredns,
       ]),
       flannelManifest(view),
     ],
@@ -49,9 +49,9 @@ function crictl(view: RoleView): AnyResource {
   return file({ path: '/usr/local/bin/crictl', content, mode: '0755', once: true })
 }
 
-function etcdTools(): readonly AnyResource[] {
-  const pulled = imagesPulled('of etcd', [images.etcd])
-  const run = `${sh`image=${images.etcd}`}\n${copyEtcdToolsScript}`
+function etcdTools(image: string): readonly AnyResource[] {
+  const pulled = imagesPulled('of etcd', [image])
+  const run = `${sh`image=${image}`}\n${copyEtcdToolsScript}`
   return [
     pulled,
     command({ id: 'install etcdctl and etcdutl', run, creates: '/usr/local/bin/etcdutl', after: [pulled] }),

@@ -9,7 +9,6 @@ import { asUser } from '../../engine/shell/as-user.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { apiPort, serverName } from '../../kube/api/cluster.ts'
 import { criSocket, nodePaths } from '../../kube/kubeadm/config.ts'
-import { images } from '../../kube/versions.ts'
 
 export interface Tool {
   readonly name: string
@@ -172,17 +171,17 @@ for name in etcdctl etcdutl; do
   mv /usr/local/bin/.new "/usr/local/bin/$name"
 done`
 
-export const etcdTools: Tool = {
+export const etcdTools = (image: string): Tool => ({
   name: 'etcdctl, etcdutl',
   isInstalled: hasPrograms('etcdctl', 'etcdutl'),
   install(on) {
     // With an external etcd, a control plane has neither the manifest nor the image.
     const script = sh`image=$(sed -n 's/^ *image: //p' ${nodePaths().manifests}/etcd.yaml) ||
-  { image=${images.etcd}; crictl pull "$image"; }
+  { image=${image}; crictl pull "$image"; }
 ${raw(copyEtcdToolsScript)}`
     return on.run(script, { what: 'install etcdctl and etcdutl', timeoutSeconds: 600 })
   },
-}
+})
 
 const loginPlugin = '/usr/local/sbin/kubectl-login'
 

@@ -5,7 +5,8 @@ import { normalizeImageName } from '../../../kube/images/dockerfile.ts'
 import { qualifyName } from '../../../kube/images/loaded.ts'
 import { type Declared, indexBy } from '../../../kube/manifest/catalog.ts'
 import { containerFields, valuesAt } from '../../../kube/manifest/references.ts'
-import { images as clusterImages } from '../../../kube/versions.ts'
+import { clusterImages } from '../../../kube/source.ts'
+import { recordedView } from '../../inventory/recorded-view.ts'
 import { type BuildOf, imageOf, readDockerfileOf } from '../read/dockerfile.ts'
 import type { Finding } from './finding.ts'
 import { planNodes } from './resource-requests.ts'
@@ -25,13 +26,10 @@ export interface AppImageUse extends Pick<Finding, 'declared' | 'path'> {
   readonly isNeeded: boolean
 }
 
-export function listImageUses(
-  objects: readonly Declared[],
-  buildOf: BuildOf,
-  { source, hosts }: Pick<LabHosts, 'source' | 'hosts'>,
-): readonly AppImageUse[] {
-  const hasMirror = source === 'mirror'
-  const nodes = planNodes(hosts)
+export function listImageUses(objects: readonly Declared[], buildOf: BuildOf, lab: LabHosts): readonly AppImageUse[] {
+  const hasMirror = lab.source === 'mirror'
+  const mirrored: readonly string[] = hasMirror ? Object.values(clusterImages(recordedView(lab))) : []
+  const nodes = planNodes(lab.hosts)
   return objects.flatMap(declared =>
     containerFields(declared.object).flatMap((container): readonly AppImageUse[] => {
       const use = { declared, path: [...container.path, 'image'] }
@@ -50,7 +48,7 @@ export function listImageUses(
       const [written] = valuesAt(container.value, 'image').map(String)
       const reference = written && normalizeImageName(written)
       if (build || !written || !reference) return []
-      const isMirrored = hasMirror && Object.values<string>(clusterImages).includes(reference)
+      const isMirrored = mirrored.includes(reference)
       const isNeeded = startsPods(declared.object) && selectNodes(declared.object, nodes).length > 0
       return [{ ...use, written, reference, isMirrored, isNeeded }]
     }),

@@ -9,6 +9,7 @@ import { formatNameRanges } from '../../../engine/report/text.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
+import { clusterImages } from '../../../kube/source.ts'
 import { buildMirror } from '../../../mirror/build-mirror.ts'
 import { crictlProgram } from '../../../mirror/go-modules.ts'
 import { partFolder } from '../../../mirror/lab-parts.ts'
@@ -81,7 +82,7 @@ export function chooseTools(run: Run, view: RoleView): readonly Tool[] {
   return [
     ...ofNodes,
     source === 'mirror' ? crictl(() => provideCrictl(run)) : crictl(),
-    ...(isControlPlane || isEtcd ? [etcdTools] : []),
+    ...(isControlPlane || isEtcd ? [etcdTools(clusterImages(view).etcd)] : []),
     ...(isControlPlane ? [kubeconfigs([...new Set(['root', account])])] : []),
   ]
 }

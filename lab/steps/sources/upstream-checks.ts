@@ -38,13 +38,7 @@ import {
 } from '../../../kube/upstream.ts'
 import { readAccess } from '../../../kube/upstream-access.ts'
 import { laterKeyUrls, renewalDays } from '../../../kube/upstream-keys.ts'
-import {
-  componentVersionsOf,
-  corednsImage,
-  etcdImage,
-  kubernetesImages,
-  officialImages,
-} from '../../../kube/versions.ts'
+import { kubernetesImages, officialImages } from '../../../kube/versions.ts'
 import { boxAdvice, boxOf, checkBox, defaultBox } from '../../../providers/vagrant/box.ts'
 import { allImages, buildsInLab, platformOf, referenceOf } from '../../../roles/images/role.ts'
 import { checkReleases, takesReleases } from './expired-key.ts'
@@ -222,13 +216,7 @@ interface Pull {
 
 /** The images that the lab pulls, by name. `up` checks the pods' images in lab/apps/check/unpullable-images.ts. */
 function listImages(view: RoleView, version: string, withApps: boolean): ReadonlyMap<string, Pull> {
-  const { etcd, coredns } = componentVersionsOf(version)
-  const cluster = {
-    ...clusterImages(view),
-    ...kubernetesImages(version),
-    etcd: etcdImage(etcd),
-    coredns: corednsImage(coredns),
-  }
+  const cluster = { ...clusterImages(view), ...kubernetesImages(version) }
   const systems = systemsOf(view)
   const official = systemImages(systems, platformOf(view))
     .map(({ context }) => referenceOf(view, context))
