@@ -63,6 +63,15 @@ it('uses only combinations that upstream tests', () => {
   expect(images.pause).toContain(versions.pause.version)
 })
 
+it.each([
+  ['ingress/Dockerfile', `traefik==${versions.fallbackTraefik.version}`],
+  ['helm/Dockerfile', `kubernetes-helm==${versions.helm.version}`],
+  ['search/opensearch/Dockerfile', `opensearch==${versions.openSearch.version}`],
+  ['monitoring/logs/go.mod', `VictoriaLogs v${versions.victoriaLogs.version}`],
+])('images/%s has %s', (file, pin) => {
+  expect(readFileSync(new URL(`../images/${file}`, import.meta.url), 'utf8')).toContain(pin)
+})
+
 it('the README names the versions that a lab is built from', () => {
   const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8')
   expect(readme).toContain(`Kubernetes ${versions.kubernetes.version}, containerd ${versions.containerd.version}`)

@@ -32,10 +32,28 @@ export const versions = {
   etcd: { version: '3.7.3', supportEnds: '2028-02-28', dateFrom: 'ships with Kubernetes 1.38' },
   coredns: { version: '1.15.0', supportEnds: '2028-02-28', dateFrom: 'ships with Kubernetes 1.38' },
   pause: { version: '3.10.2', supportEnds: '2028-02-28', dateFrom: 'ships with Kubernetes 1.38' },
+  traefik: { version: '3.8.3', reviewBy: '2027-04-30' },
+  /** conda-forge has no later one. A lab gets it while the makers' release cannot be downloaded. */
+  fallbackTraefik: { version: '3.7.1', reviewBy: '2027-04-30' },
+  gatewayApi: { version: '1.7.1', reviewBy: '2027-04-30' },
   policyAgent: { version: '1.2.0', reviewBy: '2027-08-31' },
   crictl: { version: '1.38.0', supportEnds: '2028-02-28', dateFrom: 'follows Kubernetes 1.38' },
+  metricsServer: { version: '0.9.2', reviewBy: '2027-08-31' },
+  metallb: { version: '0.16.2', reviewBy: '2027-08-31' },
+  flux: { version: '1.9.6', reviewBy: '2027-04-30' },
+  kubeStateMetrics: { version: '2.20.0', reviewBy: '2027-04-30' },
+  nodeExporter: { version: '1.13.1', reviewBy: '2027-08-31' },
+  victoriaLogs: { version: '1.52.2', reviewBy: '2027-04-30' },
+  helm: { version: '4.2.0', reviewBy: '2027-04-30' },
+  kustomize: { version: '5.8.1', reviewBy: '2027-04-30' },
+  openSearch: { version: '3.5.0', reviewBy: '2027-04-30' },
   linux: { version: '7.2', reviewBy: '2027-04-30' },
   node: { version: '26.10.0', supportEnds: '2029-04-30', dateFrom: 'nodejs.org/releases (LTS)' },
+  previousNode: { version: '24.16.0', supportEnds: '2028-04-30', dateFrom: 'nodejs.org/releases (LTS)' },
+  go: { version: '1.27.5', reviewBy: '2027-02-28' },
+  previousGo: { version: '1.26.8', reviewBy: '2027-02-28' },
+  python: { version: '3.15.1', supportEnds: '2031-10-31', dateFrom: 'devguide.python.org/versions' },
+  previousPython: { version: '3.14.8', supportEnds: '2030-10-31', dateFrom: 'devguide.python.org/versions' },
   debian: { version: '12', supportEnds: '2028-06-30', dateFrom: 'debian.org/releases (LTS)' },
 } as const satisfies Record<string, Supported | Reviewed>
 
@@ -137,18 +155,18 @@ export const imagesOf = (
 })
 
 /**
- * Official images of other projects' programs, by the folder in images/ that builds the same minor for the mirror.
+ * Official images of other projects' programs, by the folder in images/ that builds the program for the mirror.
  * Both take the same arguments. All exist for amd64 and arm64.
  */
 export const officialImages: Readonly<Record<string, string>> = {
-  ingress: 'docker.io/library/traefik:v3.7.23',
-  metrics: 'registry.k8s.io/metrics-server/metrics-server:v0.9.2',
-  'load-balancers/controller': 'quay.io/metallb/controller:v0.16.2',
-  'load-balancers/speaker': 'quay.io/metallb/speaker:v0.16.2',
-  'flux/source-controller': 'ghcr.io/fluxcd/source-controller:v1.9.6',
-  'flux/kustomize-controller': 'ghcr.io/fluxcd/kustomize-controller:v1.9.6',
-  'monitoring/kube-state-metrics': 'registry.k8s.io/kube-state-metrics/kube-state-metrics:v2.20.0',
-  'monitoring/node-exporter': 'quay.io/prometheus/node-exporter:v1.13.1',
+  ingress: `docker.io/library/traefik:v${versions.traefik.version}`,
+  metrics: `registry.k8s.io/metrics-server/metrics-server:v${versions.metricsServer.version}`,
+  'load-balancers/controller': `quay.io/metallb/controller:v${versions.metallb.version}`,
+  'load-balancers/speaker': `quay.io/metallb/speaker:v${versions.metallb.version}`,
+  'flux/source-controller': `ghcr.io/fluxcd/source-controller:v${versions.flux.version}`,
+  'flux/kustomize-controller': `ghcr.io/fluxcd/kustomize-controller:v${versions.flux.version}`,
+  'monitoring/kube-state-metrics': `registry.k8s.io/kube-state-metrics/kube-state-metrics:v${versions.kubeStateMetrics.version}`,
+  'monitoring/node-exporter': `quay.io/prometheus/node-exporter:v${versions.nodeExporter.version}`,
 }
 
 const day = 24 * 60 * 60 * 1000

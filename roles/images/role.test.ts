@@ -26,7 +26,10 @@ test("it is built for the mirror, on request, and if it is a user's image of tha
   expect(referenceOf(viewOf('upstream'), { ...metrics, folder: '/home/ana/images/metrics' })).toBe(built)
 })
 
-test.each(Object.entries(officialImages))('%s is built in the minor of %s', (path, reference) => {
+// Traefik is not compiled, so its fallback has a version of its own.
+const { ingress: _, ...compiledImages } = officialImages
+
+test.each(Object.entries(compiledImages))('%s is built in the minor of %s', (path, reference) => {
   const { folder } = imageContext(path, 'linux/amd64')
   const file = ['go.mod', '../go.mod', 'Dockerfile'].map(name => join(folder, name)).find(existsSync) ?? ''
   const [, owner, name = '', version] = /([^/]+)\/([^/]+):v(\d+\.\d+)\.\d+$/.exec(reference) ?? []

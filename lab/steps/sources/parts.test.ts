@@ -18,11 +18,14 @@ import { write, writeProgram } from '../../../engine/testing/files.ts'
 import { suiteNeeds } from '../../../engine/testing/needs.ts'
 import { useEmptyFolder, useStateHome } from '../../../engine/testing/scratch.ts'
 import { imageContext } from '../../../kube/images/context.ts'
+import { releasedBuildOf } from '../../../kube/images/released.ts'
 import { currentVersions } from '../../../kube/lab-versions.ts'
+import { crdsFileIn } from '../../../kube/manifest/gateway/crds.ts'
 import { packageOf } from '../../../kube/source.ts'
 import { systemsFact } from '../../../kube/systems/system.ts'
 import { writeArchive } from '../../../mirror/archive/export.ts'
 import { importedFile, unrecordedSets } from '../../../mirror/earlier-parts.ts'
+import { gatewayCrds } from '../../../mirror/gateway-api.ts'
 import { flannelProgram } from '../../../mirror/go-modules.ts'
 import { listKeptParts } from '../../../mirror/lab-links.ts'
 import { partsFile, readLabParts } from '../../../mirror/lab-parts.ts'
@@ -255,6 +258,22 @@ describe('a lab of a release that recorded no parts', () => {
     const images = { 'policies linux/amd64': { tag: '801b683ea1c26b13' } }
     write(partsFile(state()), JSON.stringify({ ...record(), images }))
     expect(await up(scene)).toMatchObject({ failure: undefined, text: expect.stringContaining('policy agent drops') })
+  })
+
+  test.each([
+    ['an earlier', 'earlier', true],
+    ['the current', releasedBuildOf(imageContext('ingress', 'linux/amd64'))?.tag, false],
+  ])('with %s Traefik (%s), keeps its CRDs of Gateway API: %s', async (_, tag, isKept) => {
+    const vars = { ingress: { gatewayApi: 'always' } }
+    const lab = { ...labWith(), vars, hosts: labWith().hosts.map(host => ({ ...host, vars })) }
+    writeReleasedLab()
+    await up()
+    const crds = `${gatewayCrds.name}/0123456789abcdef`
+    write(crdsFileIn(pathOfPart(cacheFolder(), crds)), '[]')
+    const parts = { ...record()?.parts, [gatewayCrds.name]: crds }
+    write(partsFile(state()), JSON.stringify({ ...record(), parts, images: { 'ingress linux/amd64': { tag } } }))
+    const { failure, changed } = await up({ lab, known: { [systemsFact]: systems }, check: true })
+    expect([failure, changed.includes(gatewayCrds.name)]).toEqual([undefined, !isKept])
   })
 
   test('keeps a kernel that its hosts have booted, and lends it to a restored lab', async () => {
