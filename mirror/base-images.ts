@@ -1,5 +1,5 @@
-import { chmod, cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { chmod, cp, mkdir, readdir, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import { defaultDebianArchives, sourcesFor } from '../engine/provider/apt-sources.ts'
 import { sha256 } from '../engine/resources/content.ts'
 import { quote } from '../engine/shell/quote.ts'
@@ -12,6 +12,7 @@ import {
 } from '../kube/images/base-images.ts'
 import { buildDockerfile } from '../kube/images/dockerfile-build.ts'
 import { removeStore } from '../kube/images/store.ts'
+import { minorOf } from '../kube/versions.ts'
 import { bootstrapDebian } from './debian-image.ts'
 import { compressLayer, configOf, type Layer, manifestOf, mediaType } from './images/image.ts'
 import { findMicromamba } from './micromamba.ts'
@@ -48,7 +49,7 @@ function stepFor(image: MirrorBaseImage, parent: MirrorStep | undefined): Mirror
     needs: parent ? [parent] : [],
     debianPackages: parent ? ['buildah'] : ['mmdebstrap', 'debian-archive-keyring'],
     usesGo: image.kind === 'golang',
-    usesMicromamba: image.kind === 'node' || image.kind === 'micromamba',
+    usesMicromamba: image.kind === 'node' || image.kind === 'micromamba' || image.recipe === 'conda-python',
     fromDebian: true,
     coldSeconds: 15,
     inputs: async () => ['revision 1', ...recipeOf(image), ...(await readPatches(image))],
@@ -58,8 +59,10 @@ function stepFor(image: MirrorBaseImage, parent: MirrorStep | undefined): Mirror
 }
 
 /** Instructions that follow the recipe. Editing that would change the tags of users' images, and restart their pods. */
-const readPatches = async ({ kind }: MirrorBaseImage): Promise<readonly string[]> =>
-  kind === 'python' ? [await readFile(new URL('./base-patches/python.Dockerfile', import.meta.url), 'utf8')] : []
+const readPatches = async ({ kind, recipe }: MirrorBaseImage): Promise<readonly string[]> =>
+  kind === 'python' && !recipe
+    ? [await readFile(new URL('./base-patches/python.Dockerfile', import.meta.url), 'utf8')]
+    : []
 
 /** Files without a date of their own get this one, so that equal packages give equal layers. */
 const epoch = '1767225600'
@@ -117,6 +120,7 @@ async function buildOnParent(
   await clear()
   for (const path of [context, scratch]) await mkdir(path)
   if (image.kind === 'node') await stageNode(image, context, work)
+  if (image.recipe === 'conda-python') await stagePython(image, context, work)
   if (image.kind === 'golang') await stageGo(image, context, work)
   if (image.kind === 'micromamba')
     await cp(await findMicromamba(work), join(context, 'micromamba'), { dereference: true })
@@ -139,6 +143,48 @@ async function buildOnParent(
   await cp(join(scratch, 'image'), work.out, { recursive: true })
 }
 
+const condaPackages = (work: StepWork): string => join(work.scratch, 'packages')
+
+/** Installs packages of conda-forge into `folder`, for use at `prefix`. */
+async function createEnvironment(
+  work: StepWork,
+  folder: string,
+  prefix: string,
+  packages: readonly string[],
+): Promise<void> {
+  await mkdir(dirname(folder), { recursive: true })
+  const create = ['create', '--yes', '--prefix', folder, '--relocate-prefix', prefix]
+  await work.run(
+    await findMicromamba(work),
+    [...create, '--override-channels', '--channel', 'conda-forge', ...packages],
+    {
+      env: { CONDA_PKGS_DIRS: condaPackages(work), MAMBA_ROOT_PREFIX: join(work.scratch, 'mamba') },
+    },
+  )
+}
+
+/**
+ * Creates `local`, the image's /usr/local, with Python alone. The libraries that come with it would hide Debian's, so
+ * they stay in lib/conda, beside the extension modules that find them by a relative path.
+ */
+async function stagePython({ args }: MirrorBaseImage, context: string, work: StepWork): Promise<void> {
+  const { PYTHON_VERSION: version = '' } = args
+  const [environment, local] = [join(context, 'environment'), join(context, 'local')]
+  work.progress(`fetching Python ${version}`)
+  await createEnvironment(work, environment, '/usr/local', [`python==${version}`, 'pip'])
+  for (const folder of ['bin', 'include', 'lib']) {
+    await mkdir(join(local, folder), { recursive: true })
+    for (const name of await readdir(join(environment, folder)))
+      if (/^(python|libpython|pip|pydoc)/.test(name))
+        await rename(join(environment, folder, name), join(local, folder, name))
+  }
+  const python = `python${minorOf(version)}`
+  await rename(join(environment, 'lib'), join(local, 'lib/conda'))
+  await mkdir(join(local, 'lib/conda', python))
+  await rename(join(local, 'lib', python, 'lib-dynload'), join(local, 'lib/conda', python, 'lib-dynload'))
+  await symlink(`../conda/${python}/lib-dynload`, join(local, 'lib', python, 'lib-dynload'))
+}
+
 /**
  * Creates `local`, the image's /usr/local. Node's libraries stay in a folder of their own, where they hide none of
  * Debian's.
@@ -147,17 +193,9 @@ async function stageNode(image: MirrorBaseImage, context: string, work: StepWork
   const version = image.args.NODE_VERSION
   const local = join(context, 'local')
   const prefix = join(local, 'lib/nodejs')
-  const packages = join(work.scratch, 'packages')
+  const packages = condaPackages(work)
   work.progress(`fetching Node.js ${version}`)
-  await mkdir(join(local, 'lib'), { recursive: true })
-  const create = ['create', '--yes', '--prefix', prefix, '--relocate-prefix', '/usr/local/lib/nodejs']
-  await work.run(
-    await findMicromamba(work),
-    [...create, '--override-channels', '--channel', 'conda-forge', `nodejs==${version}`],
-    {
-      env: { CONDA_PKGS_DIRS: packages, MAMBA_ROOT_PREFIX: join(work.scratch, 'mamba') },
-    },
-  )
+  await createEnvironment(work, prefix, '/usr/local/lib/nodejs', [`nodejs==${version}`])
   for (const unused of ['conda-meta', 'share']) await rm(join(prefix, unused), { recursive: true, force: true })
   const files = await readdir(packages, { recursive: true })
   const license = files.find(path => /\bnodejs-[^/]+\/info\/licenses\/LICENSE$/.test(path))

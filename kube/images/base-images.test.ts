@@ -14,6 +14,11 @@ test('finds images by their official tags', () => {
     'python-3.13-slim',
     'python-3.11-slim',
   ])
+  expect(['python:3.15', 'python:3.14-slim-trixie', 'python:3.15-slim-bookworm'].map(nameOf)).toEqual([
+    'python-3.15',
+    'python-3.14-slim',
+    'python-3.15-slim-bookworm',
+  ])
   expect(['node:24', 'node:lts-slim', 'node:24-trixie'].map(nameOf)).toEqual([
     'node-24',
     'node-26-slim',

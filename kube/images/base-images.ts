@@ -16,8 +16,9 @@ export interface MirrorBaseImage {
   /** Tags that are offered, without the repository: `3.13-slim`. */
   readonly tags: readonly string[]
   readonly release: DebianRelease
-  /** Folder in `bases/` with its recipe. */
+  /** Its repository, and by default the folder in `bases/` with its recipe. */
   readonly kind: 'debian' | 'buildpack-deps' | 'python' | 'node' | 'golang' | 'micromamba'
+  readonly recipe?: 'conda-python'
   /** The image that it is built on; only Debian itself has none. */
   readonly on?: MirrorBaseImage
   /** Values for `ARG` in its recipe. */
@@ -27,11 +28,11 @@ export interface MirrorBaseImage {
 /** The versions of the `node` images, each with the Debian release that its official image has by default. */
 const nodes: readonly (readonly [version: string, release: DebianRelease])[] = [
   [versions.node.version, 'trixie'],
-  ['24.16.0', 'bookworm'],
+  [versions.previousNode.version, 'bookworm'],
 ]
 
 /** The versions of the `golang` images, newest first. */
-const goToolchains = ['1.27.5', '1.26.8']
+const goToolchains = [versions.go.version, versions.previousGo.version]
 
 type Recipe = Omit<MirrorBaseImage, 'name' | 'reference'>
 
@@ -81,6 +82,15 @@ function imagesForRelease(release: DebianRelease): readonly MirrorBaseImage[] {
       tags: listTags([python], release, true),
       on: tools,
       args: { PACKAGES: 'python3-dev' },
+    }),
+    ...[versions.previousPython, versions.python].flatMap(({ version }) => {
+      const names = versionPrefixes(version).slice(1)
+      const conda = { release, kind: 'python', recipe: 'conda-python', args: { PYTHON_VERSION: version } } as const
+      const slimNames = names.map(name => `${name}-slim`)
+      return [
+        defineImage({ ...conda, tags: listTags(slimNames, release, isNewest), on: debian }),
+        defineImage({ ...conda, tags: listTags(names, release, isNewest), on: tools }),
+      ]
     }),
     ...nodes.flatMap(([version, byDefault], index) => {
       const names = [...versionPrefixes(version), ...(index === 0 ? ['lts'] : [])]
@@ -144,7 +154,7 @@ export function mirrorAdvice(reference: string): string {
 }
 
 const folder = fileURLToPath(new URL('./bases', import.meta.url))
-export const recipeFolder = ({ kind }: MirrorBaseImage): string => join(folder, kind)
+export const recipeFolder = ({ kind, recipe }: MirrorBaseImage): string => join(folder, recipe ?? kind)
 
 /**
  * The build inputs of an image and of its base images. The packages that Debian offers on the day of the build are not

@@ -177,16 +177,30 @@ step('python:3.13-slim with pip install: the application of docs/guides/apps.md'
   await keepsNothing(image)
 })
 
-step('python:3.11 compiles an extension in C', async () => {
-  const install = 'pip install --no-cache-dir --no-binary markupsafe markupsafe==3.0.2'
-  const image = await built('extension', { Dockerfile: `FROM python:3.11\nRUN ${install}\n` })
-  expect(await inside(image, 'python -c "import markupsafe._speedups as m; print(m.__name__)"'), 'it').toBe(
-    'markupsafe._speedups',
-  )
-  await keepsNothing(image)
-})
+for (const base of ['python:3.11', 'python:3.15'])
+  step(`${base} compiles an extension in C`, async () => {
+    const install = 'pip install --no-cache-dir --no-binary markupsafe markupsafe==3.0.2'
+    const image = await built(base.replace(/\W/g, '-'), { Dockerfile: `FROM ${base}\nRUN ${install}\n` })
+    expect(await inside(image, 'python -c "import markupsafe._speedups as m; print(m.__name__)"'), 'it').toBe(
+      'markupsafe._speedups',
+    )
+    await keepsNothing(image)
+  })
 
-for (const base of ['python:3.11-slim', 'python:3.13-slim'])
+for (const minor of ['3.14', '3.15'])
+  step(`python:${minor}-slim has certificates, time zones and virtual environments`, async () => {
+    const Dockerfile = `FROM python:${minor}-slim\nRUN python -m venv /venv && /venv/bin/pip install six==1.17.0\n`
+    const image = await built(`python-${minor}-venv`.replace('.', '-'), { Dockerfile })
+    const facts = [
+      'platform.python_version()',
+      "zoneinfo.ZoneInfo('Europe/Madrid')",
+      'len(ssl.create_default_context().get_ca_certs()) > 100',
+    ]
+    const printed = await inside(image, `/venv/bin/python -c "import platform, six, ssl, zoneinfo; print(${facts})"`)
+    expect(printed).toMatch(new RegExp(`^${minor}\\.\\d+ Europe/Madrid True$`))
+  })
+
+for (const base of ['python:3.11-slim', 'python:3.13-slim', 'python:3.15-slim'])
   step(`${base} takes what another stage has installed with --prefix`, async () => {
     const Dockerfile = `FROM ${base} AS build
 RUN pip install --prefix=/install --use-pep517 --no-binary gunicorn gunicorn==23.0.0

@@ -1,5 +1,5 @@
 # TensorFlow trains the model and stays behind in this stage, with a gigabyte of disk.
-FROM python:3.13-slim AS training
+FROM python:3.14-slim AS training
 COPY constraints.txt .
 # For ARM there is no separate package without GPU support.
 RUN pip install --no-cache-dir --no-compile -c constraints.txt keras==3.16.0 \
