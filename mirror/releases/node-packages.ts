@@ -1,4 +1,4 @@
-// The packages of pkgs.k8s.io, made on a node from the programs that their makers release.
+// The packages of pkgs.k8s.io and Docker's containerd.io, made on a node from the programs that their makers release.
 import { dirname } from 'node:path/posix'
 import type { HostWriter } from '../../engine/resource/host.ts'
 import { aptGet, throwIfAptFailed } from '../../engine/resources/apt-get.ts'
@@ -10,7 +10,7 @@ import { architectureOf } from '../../kube/upstream.ts'
 import { loadHostEnvironment } from '../../kube/upstream-access.ts'
 import { versions } from '../../kube/versions.ts'
 import { conffilesOf, type DebPackage, stanza } from '../apt/package.ts'
-import { kubernetesPackages } from '../packages/kubernetes.ts'
+import { containerdPackage, kubernetesPackages } from '../packages/kubernetes.ts'
 import { releaseOf } from './catalog.ts'
 import { locateRelease } from './locate.ts'
 
@@ -65,10 +65,38 @@ export async function installReleased(
   for (const debian of [...(await kubernetesPackages('', '', [])), criTools]) {
     const version = wanted[debian.name]
     if (version === undefined) continue
-    const script = packScript({ ...debian, version: `${exactVersion(version)}-${releasedRevision}` }, architecture)
+    const unpackTo = archives[debian.name]?.folder
+    const addPrograms = unpackTo
+      ? sh`mkdir -p ${unpackTo}; tar -xzf "$file" -C ${unpackTo}`
+      : sh`install -D -m 0755 "$file" usr/bin/${debian.name}`
+    const script = packScript(debian, exactVersion(version), architecture, addPrograms)
     const download = await locate(debian.name, version, architecture)
     files.push(await fetchAndRun(on, download, folder, script, loadHostEnvironment))
   }
+  await installPacked(on, files)
+}
+
+/** Makes Docker's package containerd.io on the host, and returns its path. Throws `checksum-mismatch`. */
+export async function packContainerd(on: HostWriter, signal: AbortSignal): Promise<string> {
+  const architecture = architectureOf(on.facts)
+  async function locate(product: 'containerd' | 'runc'): Promise<Download> {
+    const release = releaseOf(product, versions[product].version)
+    const [url = '', checksumUrl = ''] = [release.url, release.checksumUrl].map(one =>
+      one?.replace('amd64', architecture),
+    )
+    return { url, sha256: (await locateRelease({ ...release, url, checksumUrl }, undefined, signal)).checksum }
+  }
+  const [containerd, runc] = await Promise.all([locate('containerd'), locate('runc')])
+  await installPackages(on, ['ca-certificates', 'curl'])
+  await fetchAndRun(on, runc, folder, sh`install -D -m 0755 "$file" ${folder}/runc`, loadHostEnvironment)
+  const addPrograms = sh`mkdir usr/bin; mv ${folder}/runc usr/bin/
+tar -xzf "$file" -C usr bin/containerd bin/containerd-shim-runc-v2 bin/ctr`
+  const debian = await containerdPackage('', '', on.facts.os.codename)
+  const script = packScript(debian, versions.containerd.version, architecture, addPrograms)
+  return fetchAndRun(on, containerd, folder, script, loadHostEnvironment)
+}
+
+export async function installPacked(on: HostWriter, files: readonly string[]): Promise<void> {
   const flags = ['--no-install-recommends', '--no-remove', '--allow-change-held-packages', '--allow-downgrades']
   const command = `apt-get install ${files.join(' ')}`
   const result = await aptGet(on, ['install', ...flags, '--', ...files], command)
@@ -76,34 +104,37 @@ export async function installReleased(
   throwIfAptFailed(on, result, command)
 }
 
-/** For `fetchAndRun`. Prints the path of the package. */
-function packScript(debian: DebPackage, architecture: string): string {
-  const { name, version, depends, summary } = debian
+/** For `fetchAndRun`. `addPrograms` runs in the package's tree, and takes them from `$file`. Prints the package's path. */
+function packScript(debian: DebPackage, version: string, architecture: string, addPrograms: string): string {
+  const { name, depends, provides, conflicts, replaces, summary, scripts = {} } = debian
   const control = stanza({
     Package: name,
-    Version: version,
+    Version: `${version}-${releasedRevision}`,
     Architecture: architecture,
     Maintainer: 'andamio <andamio@andamio.invalid>',
     Depends: depends.join(', ') || undefined,
+    Provides: provides?.join(', '),
+    Conflicts: conflicts?.join(', '),
+    Replaces: replaces?.join(', '),
     Description: summary,
   })
   const conffiles = conffilesOf(debian).map(path => `${path}\n`)
   const files = [
-    { path: '/DEBIAN/control', content: control },
-    { path: '/DEBIAN/conffiles', content: conffiles.join('') },
+    { path: '/DEBIAN/control', mode: '0644', content: control },
+    { path: '/DEBIAN/conffiles', mode: '0644', content: conffiles.join('') },
+    ...Object.entries(scripts).map(([script, content]) => ({ path: `/DEBIAN/${script}`, mode: '0755', content })),
     ...debian.files,
   ]
-  const writes = files.map(({ path, content }) =>
+  const writes = files.flatMap(({ path, mode, content }) =>
     typeof content === 'string'
-      ? sh`mkdir -p .${dirname(path)}; printf %s ${content} >.${path}`
-      : sh`install -D -m 0755 "$file" .${path}`,
+      ? sh`mkdir -p .${dirname(path)}; printf %s ${content} >.${path}; chmod ${mode} .${path}`
+      : [],
   )
-  const unpackTo = archives[name]?.folder
   const deb = `${folder}/${name}.deb`
   return [
     sh`umask 022; mkdir -p ${folder} "$stage/tree"; cd "$stage/tree"`,
     ...writes,
-    ...(unpackTo ? [sh`mkdir -p ${unpackTo}; tar -xzf "$file" -C ${unpackTo}`] : []),
+    addPrograms,
     sh`dpkg-deb --root-owner-group -Znone --build . ${deb} >/dev/null; echo ${deb}`,
   ].join('\n')
 }

@@ -1,11 +1,12 @@
 import { defineRole } from '../../engine/play/roles/role.ts'
-import { aptHold, aptPackages } from '../../engine/resources/apt-packages.ts'
+import { aptHold } from '../../engine/resources/apt-packages.ts'
 import { aptRepository } from '../../engine/resources/apt-repository.ts'
 import { assertion } from '../../engine/resources/assertion.ts'
 import { directory } from '../../engine/resources/directory.ts'
 import { file } from '../../engine/resources/file.ts'
 import { systemdUnit } from '../../engine/resources/unit.ts'
 import { combineLate, osOf, packageOf, sourceOf } from '../../kube/source.ts'
+import { containerdPackages } from '../../kube/upstream-containerd.ts'
 import { minorOf, versions } from '../../kube/versions.ts'
 import { originalsKept, type ReplacedFiles } from '../base/originals.ts'
 import { containerdConfig, schemaIn, trialScript } from './config.ts'
@@ -49,13 +50,11 @@ export const containerd = defineRole({
     const content = containerdConfig(version, given.config)
     const validation = given.config !== '' && { validate: trialScript(content) }
     const config = { ...file({ path: configFile, content, ...validation }), variable: 'containerd.config' }
-    // Docker's package starts with a configuration that disables the CRI plugin. For `replaces`, see
-    // debian/control of docker/containerd-packaging.
-    const desired = { ...packageOf(view, 'containerd', 'containerd.io'), replaces: ['containerd', 'runc'] }
-    const packages = aptPackages([desired], { starts: ['containerd'] })
+    // The package starts with a configuration that disables the CRI plugin.
+    const packages = containerdPackages(view)
     const unit = systemdUnit({ name: 'containerd', enabled: true, running: true, freshAfter: [config] })
     // With upstream as the source, any patch version is accepted.
-    const exact = desired.keeps === undefined
+    const exact = packageOf(view, 'containerd', 'containerd.io').keeps === undefined
     return [
       packages,
       aptHold(['containerd.io']),

@@ -1,5 +1,6 @@
 /**
- * While the signing key of pkgs.k8s.io has expired, a node gets the makers' released programs. One stand-in answers for
+ * While the signing key of pkgs.k8s.io has expired, a node gets the makers' released programs, as it gets
+ * a containerd that Docker's repository lacks. One stand-in answers for
  * all servers. It has the mirror's programs, under the URLs of "Installing kubeadm" on kubernetes.io. Needs root.
  */
 import { execFileSync } from 'node:child_process'
@@ -7,7 +8,7 @@ import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import type { RequestListener } from 'node:http'
 import { createServer } from 'node:https'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { afterAll, beforeAll, expect } from 'vitest'
 import { proxyPassword, proxyVariables, startProxy } from '../../engine/connection/testing/http.ts'
 import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
@@ -17,8 +18,9 @@ import { sh } from '../../engine/shell/sh.ts'
 import { cacheFolder } from '../../engine/state/folders.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { hostEnvironment } from '../../kube/upstream-access.ts'
-import { versions } from '../../kube/versions.ts'
-import { cniPluginPrograms, kubernetesPrograms } from '../../mirror/go-modules.ts'
+import { minorOf, versions } from '../../kube/versions.ts'
+import { cniPluginPrograms, containerdPrograms, kubernetesPrograms, runcProgram } from '../../mirror/go-modules.ts'
+import { releaseOf } from '../../mirror/releases/catalog.ts'
 import { folderOf } from '../../mirror/step-key.ts'
 import { failureWith } from '../support/builder/operator.ts'
 import { startNativeHosts } from '../support/native-host.ts'
@@ -42,7 +44,7 @@ function makeKey(name: string, validity: string): string {
 
 const [expired, valid] = [makeKey('expired', '90d'), makeKey('valid', 'never')]
 const programs = await folderOf(cacheFolder(), kubernetesPrograms)
-const criTools = 'v1.36.0'
+const criTools = `v${versions.crictl.version}`
 writeFileSync(join(folder, 'crictl'), '#!/bin/sh\necho stand-in\n', { mode: 0o755 })
 const releases = new Map<string, Buffer>([
   ...['kubeadm', 'kubelet', 'kubectl'].map(
@@ -57,8 +59,31 @@ const releases = new Map<string, Buffer>([
     execFileSync('tar', ['-czC', folder, 'crictl']),
   ],
 ])
+
+/** containerd and runc, and their checksum files. */
+async function listRuntimeFiles(): Promise<readonly (readonly [string, string | Buffer])[]> {
+  const pack = ['-czC', await folderOf(cacheFolder(), containerdPrograms), '--transform=s,^,bin/,']
+  const contents = {
+    containerd: execFileSync('tar', [...pack, 'containerd', 'containerd-shim-runc-v2', 'ctr'], { maxBuffer: 1e8 }),
+    runc: readFileSync(join(await folderOf(cacheFolder(), runcProgram), 'runc')),
+  }
+  return (['containerd', 'runc'] as const).flatMap(product => {
+    const { url, checksumUrl = '' } = releaseOf(product, versions[product].version)
+    const line = `${sha256(contents[product]).slice('sha256:'.length)}  ${basename(url)}\n`
+    return [
+      [url.slice('https://'.length), contents[product]] as const,
+      [checksumUrl.slice('https://'.length), line] as const,
+    ]
+  })
+}
+
 const files = new Map<string, string | Buffer>([
-  ['pkgs.k8s.io/core:/stable:/v1.36/deb/Release.key', expired],
+  [`pkgs.k8s.io/core:/stable:/v${minorOf(kubernetes)}/deb/Release.key`, expired],
+  [
+    'download.docker.com/linux/debian/dists/bookworm/stable/binary-amd64/Packages',
+    'Package: containerd.io\nVersion: 2.3.6-1~debian.12~bookworm\nArchitecture: amd64\n',
+  ],
+  ...(await listRuntimeFiles()),
   ['download.docker.com/linux/debian/gpg', valid],
   ...releases,
   ...[...releases].map(([url, content]) => [`${url}.sha256`, sha256(content).slice('sha256:'.length)] as const),
@@ -94,7 +119,11 @@ printf %s ${ca.certificate} >/etc/andamio/ca.pem; echo CURL_CA_BUNDLE=/etc/andam
 async function up(given: typeof faults, ...args: readonly string[]) {
   faults = given
   const proxy = await startProxy(respond, pair)
-  const env = { ...proxyVariables(`http://ana:${proxyPassword}@${proxy.host}`), NODE_EXTRA_CA_CERTS: caFile }
+  const env = {
+    ...proxyVariables(`http://ana:${proxyPassword}@${proxy.host}`),
+    NODE_EXTRA_CA_CERTS: caFile,
+    ANDAMIO_DOWNLOADS: 'on',
+  }
   const playbook = 'test/support/guests/kubernetes.mjs'
   return runPlaybook(playbook, ['--inventory', inventory, ...args], { ...env, XDG_STATE_HOME: join(folder, 'state') })
 }
@@ -124,9 +153,22 @@ test -x /opt/cni/bin/loopback; systemctl cat kubelet | grep -c ^Environment=; ! 
   expect(found).toEqual([`v${kubernetes}`, 'stand-in', 'enabled', 'kubeadm kubectl kubelet kubernetes-cni', '2'])
 })
 
+step("the node gets the makers' containerd, because Docker's is older", async () => {
+  const found = await host.sh('containerd --version; runc --version; systemctl is-enabled containerd')
+  for (const part of [versions.containerd.version, versions.runc.version, 'enabled']) expect(found).toContain(part)
+})
+
 step('a second run changes nothing', async () => {
   const again = await up({})
   expect([again.exit, changedIds(again)]).toEqual([0, []])
+})
+
+step("without that release, up warns and turns to Docker's repository", async () => {
+  await host.sh('dpkg --purge containerd.io')
+  const run = await up({ 'containerd-static': null })
+  expect(said(run)).toMatch(/containerd \S+ cannot be fetched from github.com/)
+  // This node has no such repository.
+  expect(said(run)).toContain('apt-get install containerd.io=2.3.6')
 })
 
 afterAll(async () => {
