@@ -108,15 +108,15 @@ const nginxFiles: Files = {
 const testImages: Readonly<Record<string, TestImage>> = {
   // Tests expect the error messages of BusyBox from `/bin/sh`, and that `sh -c env` prints variables such as `data-1`.
   // Debian's BusyBox drops those, and bash keeps them.
-  'busybox:1.37.0-1': { layers: [...base, { 'usr/local/bin/sh': { link: '/bin/bash' } }], command: ['sh'] },
-  'agnhost:2.66.1': agnhost('agnhost 2.66.1', 'pause'),
+  'busybox:1.38.0-1': { layers: [...base, { 'usr/local/bin/sh': { link: '/bin/bash' } }], command: ['sh'] },
+  'agnhost:2.68.0': agnhost('agnhost 2.68.0', 'pause'),
   'agnhost:2.55': agnhost('agnhost 2.55', 'pause'),
-  'kitten:1.8': webServer('kitten'),
-  'nautilus:1.8': webServer('nautilus'),
-  'glibc-dns-testing:2.0.0': { layers: [...base, 'network'], command: ['bash'] },
-  'nginx:1.15-4': { layers: [...base, 'nginx', nginxFiles], command: ['nginx', '-g', 'daemon off;'] },
+  'kitten:1.10': webServer('kitten'),
+  'nautilus:1.10.0': webServer('nautilus'),
+  'glibc-dns-testing:2.1.1': { layers: [...base, 'network'], command: ['bash'] },
+  'nginx:1.27.0-2': { layers: [...base, 'nginx', nginxFiles], command: ['nginx', '-g', 'daemon off;'] },
   'nonewprivs:1.4': { layers: [...base, { 'usr/local/bin/nnp': program('nnp', 0o6755) }], command: ['nnp'] },
-  'sample-apiserver:1.29.2': {
+  'sample-apiserver:1.33.8': {
     layers: [...base, { 'sample-apiserver': program('sample-apiserver') }],
     entrypoint: ['/sample-apiserver'],
   },
