@@ -15,4 +15,5 @@ vars:
   load-balancers: { installed: true }
   metrics: { installed: true }
   policies: { installed: true }
+  service-lb: { installed: true }
   volumes: { installed: true }
