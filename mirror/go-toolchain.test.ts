@@ -52,8 +52,10 @@ function fetchFrom(suites: Readonly<Record<string, DebianSuite>>) {
 const versionWith = (env: NodeJS.ProcessEnv) => execFileSync('go', { env, encoding: 'utf8' }).trim()
 
 test('compares the patch version too', () => {
-  const accepted = ['go1.27.0', 'go1.27.12', 'go1.27.5 X:nodwarf5', 'go1.28rc1', 'go2.0']
-  expect([...accepted, 'go1.26.12', 'go1.27rc2', 'go1.9.9', 'devel', ''].filter(isNewEnough)).toEqual(accepted)
+  const accepted = ['go1.27.5', 'go1.27.12', 'go1.27.5 X:nodwarf5', 'go1.28rc1', 'go2.0']
+  expect([...accepted, 'go1.26.12', 'go1.27.4', 'go1.27rc2', 'go1.9.9', 'devel', ''].filter(isNewEnough)).toEqual(
+    accepted,
+  )
 })
 
 test('no module of the mirror or of an image asks for a newer Go', () => {
@@ -79,12 +81,12 @@ test('takes the installed Go if it is new enough, and else the one in the cache'
   const fetched = await fetchFrom({ 'stable-backports': suiteWith('1.28.1', '1.26.9', '1.27.12') })
   expect(versionWith(fetched)).toBe('go1.27.12')
   expect(await findGo(cache)).toEqual(fetched)
-  install('go1.27.0')
+  install('go1.27.5')
   expect(await findGo(cache)).toEqual({})
 })
 
 test('skips a suite that cannot be read, and one whose Go is too old', async () => {
-  expect(versionWith(await fetchFrom({ testing: suiteWith('1.26.7'), sid: suiteWith('1.27.1') }))).toBe('go1.27.1')
+  expect(versionWith(await fetchFrom({ testing: suiteWith('1.26.7'), sid: suiteWith('1.27.6') }))).toBe('go1.27.6')
 })
 
 test('a failed download names the version that is needed, and the one that is installed', async () => {

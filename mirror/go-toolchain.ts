@@ -11,7 +11,7 @@ import type { MirrorStep, StepWork } from './step.ts'
 import { folderOf, isBuilt } from './step-key.ts'
 
 /** The highest version that a go.mod of the mirror or of an image asks for. */
-export const minGoVersion = '1.27.0'
+export const minGoVersion = '1.27.5'
 
 /** Debian suites with recent versions of Go. Their programs are static, so they run on older releases too. */
 const suites = ['stable-backports', 'testing', 'sid']
