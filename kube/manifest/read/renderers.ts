@@ -12,6 +12,7 @@ import type { Failure } from '../../../engine/report/events.ts'
 import { fillFileAtomically } from '../../../engine/state/atomic.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
 import { tryTool } from '../../images/tool.ts'
+import { versions } from '../../versions.ts'
 import { parseManifests } from './parse.ts'
 import { limits, type ParsedManifests } from './parsed.ts'
 import { type RendererOptions, runConfined, submissionFolder, tryRenderer } from './submission.ts'
@@ -22,7 +23,7 @@ export type Progress = (message: string) => void
 /** The projects' own releases, with the SHA-256 of each archive. An installed program is used from `minimumMajor` on. */
 const renderers = {
   helm: {
-    version: '4.2.0',
+    version: versions.helm.version,
     minimumMajor: 3,
     url: 'https://get.helm.sh/helm-vVERSION-OS-ARCH.tar.gz',
     member: 'OS-ARCH/helm',
@@ -34,7 +35,7 @@ const renderers = {
     ]),
   },
   kustomize: {
-    version: '5.8.1',
+    version: versions.kustomize.version,
     minimumMajor: 5,
     url: 'https://github.com/kubernetes-sigs/kustomize/releases/download/kustomize%2FvVERSION/kustomize_vVERSION_OS_ARCH.tar.gz',
     member: 'kustomize',
