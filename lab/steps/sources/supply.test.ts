@@ -17,6 +17,7 @@ import { sourceOf } from '../../../kube/source.ts'
 import { imagesOf } from '../../../kube/versions.ts'
 import { eventsOf } from '../../testing/events-of.ts'
 import { runInProcess } from '../../testing/in-process.ts'
+import * as releases from './expired-key.ts'
 import { supply } from './supply.ts'
 
 suiteNeeds('gpg')
@@ -204,6 +205,13 @@ describe.runIf(needs('dpkg-query'))('a built lab', () => {
     const { events } = await plan({ codename, damage: `sed -i s/2.3.6/${version}/ status` })
     const warnings = events.flatMap(event => (event.type === 'notice' && event.closing ? event.text : []))
     expect(warnings.map(text => /\((.*)\): AppArmor/.exec(text)?.[1])).toEqual(hosts)
+  })
+
+  it("on Ubuntu 26.04, a node that will get the makers' containerd is not named", async () => {
+    vi.spyOn(releases, 'takesContainerdRelease').mockReturnValue(true)
+    const { events } = await plan({ codename: 'resolute', damage: 'sed -i s/2.3.6/1.7.0/ status' })
+    const warnings = events.flatMap(event => (event.type === 'notice' && event.closing ? event.text : []))
+    expect(warnings).toEqual([expect.stringMatching(/\(cp\): AppArmor.*apt-get remove containerd.io/)])
   })
 
   it('keeps an expiring key without a network, and warns', async () => {

@@ -43,7 +43,7 @@ import {
 } from '../../../mirror/serve.ts'
 import { findPlatform } from '../../inventory/platform.ts'
 import { keepUnloggedImages } from '../../migrations/03-image-tags.ts'
-import { warnOfReleases, withReleases } from './expired-key.ts'
+import { takesContainerdRelease, warnOfReleases, withReleases } from './expired-key.ts'
 import { warnOfBrokenProxies } from './host-proxy.ts'
 import { recordParts, replaceLostImages } from './parts.ts'
 import { isOfflineDryRun, readUpstream, renewKeys } from './upstream.ts'
@@ -114,11 +114,12 @@ async function provideUpstream(run: Run): Promise<void> {
     const chosen = choosePackageVersions(packageLists, { platform, controlPlane, kubernetes })
     run.facts.set(packagesFact(host), chosen)
     const node = nodes[nodeNames.indexOf(host)]
-    const containerd = node && (findKeptContainerd(node) ?? chosen.containerd)
+    const containerd =
+      node && (findKeptContainerd(node) ?? (takesContainerdRelease(run) ? undefined : chosen.containerd))
     if (platform && typeof containerd === 'string' && hasAppArmorFault(platform.os.codename, containerd))
       faulty.push(host)
   }
-  if (faulty.length > 0) run.ending.warn(describeAppArmorFault(faulty))
+  if (faulty.length > 0) run.ending.warn(describeAppArmorFault(faulty, takesContainerdRelease(run)))
   if (packageLists.unread.length > 0)
     run.emit({ type: 'notice', level: 'warning', text: `${describeUnreadableLists(packageLists)}.` })
 }
@@ -130,10 +131,15 @@ function findKeptContainerd(node: Answer<Installed>): string | undefined {
   return version && minorOf(version) === minorOf(versions.containerd.version) ? version : undefined
 }
 
-const describeAppArmorFault = (hosts: readonly string[]): string =>
-  `Ubuntu 26.04 with containerd 2.3.7 or earlier (${formatNameRanges(hosts)}): AppArmor may deny signals inside containers, which ` +
-  'hangs programs such as PostgreSQL. Use Ubuntu 24.04, or upgrade the package containerd.io on these hosts to 2.3.8 ' +
-  'or a later 2.3, and reboot them.'
+function describeAppArmorFault(hosts: readonly string[], takesRelease: boolean): string {
+  const next = takesRelease
+    ? `To get ${versions.containerd.version}, run \`sudo apt-get remove containerd.io\` on these hosts, then up, and reboot them.`
+    : 'Use Ubuntu 24.04, or install containerd.io 2.3.8 or a later 2.3 on these hosts, and reboot them.'
+  return (
+    `Ubuntu 26.04 with containerd 2.3.7 or earlier (${formatNameRanges(hosts)}): AppArmor may deny signals inside ` +
+    `containers, which hangs programs such as PostgreSQL. ${next}`
+  )
+}
 
 /** Undefined if the host does not run or refuses the login: its own plays report that. */
 async function platformOf(run: Run, host: string): Promise<Platform | undefined> {
