@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/spf13/cobra"
-	"k8s.io/apiserver/pkg/server"
+	"k8s.io/apiserver/pkg/server/signals"
 	"k8s.io/klog/v2"
 	"sigs.k8s.io/metrics-server/cmd/metrics-server/app/options"
 )
@@ -42,5 +42,5 @@ func run(wanted *options.Options) error {
 		return err
 	}
 	klog.Info("serving metrics")
-	return metrics.RunUntil(server.SetupSignalHandler())
+	return metrics.RunUntil(signals.SetupSignalHandler())
 }

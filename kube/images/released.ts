@@ -7,7 +7,7 @@ import { buildContext, type ImageContext } from './context.ts'
 /** The tags of the unedited sources for amd64. A release stands in only for those, so that it hides no user's edit. */
 const uneditedTags: Readonly<Record<string, string>> = {
   ingress: 'b673c97992295696',
-  metrics: '28b7ffb5ba3ee96a',
+  metrics: '2d2d726340229d3a',
   'load-balancers-controller': '01b884fbac1c9bd7',
   'load-balancers-speaker': 'cf2d69fd8b3fc3f1',
 }
