@@ -146,7 +146,6 @@ class Rollout {
   readonly #on: ClusterWriter
   readonly #objects: readonly Declared[]
   readonly #wait: WaitOptions
-  readonly #examineFrom = performance.now() + secondsBeforeExamining * 1000
   /** When each warning was first due. */
   readonly #seen = new Map<string, number>()
   readonly #shown = new Set<string>()
@@ -197,7 +196,8 @@ class Rollout {
     this.#checkRejections(unready)
     const failed = unready.filter(({ status }) => status.failed)
     const examined = [...new Set([...failed, ...unready])].slice(0, maxExamined)
-    const isDue = failed.length > 0 || performance.now() >= this.#examineFrom
+    const isDue =
+      failed.length > 0 || performance.now() - (this.#wait.clock.began ?? 0) >= secondsBeforeExamining * 1000
     const snapshot = isDue ? await this.#examine([...examined, ...all.filter(({ status }) => status.ready)]) : undefined
     const reasons = await Promise.all(examined.map(found => this.#attend(found, snapshot)))
     if (unready.length > examined.length) reasons.push(`and ${unready.length - examined.length} more`)

@@ -20,7 +20,7 @@ export const listOwnSettings = (object: AnyObject): readonly Setting[] =>
     ),
   ])
 
-function listSettings({ object, imageSettings = [] }: Client, catalog: Catalog): readonly Setting[] {
+export function listSettings({ object, imageSettings = [] }: Client, catalog: Catalog): readonly Setting[] {
   const ofConfigs = configsOf(object).flatMap(ref =>
     Object.entries(mappingAt(catalog.find(ref)?.object, 'data')).map(
       ([name, value]): Setting => [name, ref.kind === 'Secret' ? `${Buffer.from(`${value}`, 'base64')}` : `${value}`],

@@ -94,6 +94,13 @@ export function findMisbound(ports: readonly ServicePort[], pod: Pod, listeners:
   return ipv6Only.some(isTarget) ? 'IPv6 alone' : local.some(isTarget) ? 'localhost' : undefined
 }
 
+/** The protocol with which a pod has opened the target of one of these ports, if that port has the other. */
+export function findOtherProtocol(ports: readonly ServicePort[], pod: Pod, listeners: ListenersByPod) {
+  const otherOf = ({ protocol }: ServicePort) => (protocol === 'UDP' ? 'TCP' : 'UDP')
+  const port = ports.find(each => listensOn(pod, { ...each, protocol: otherOf(each) }, listeners))
+  return port && otherOf(port)
+}
+
 export const describeEmptySelector = ({ spec }: Service): string =>
   `its selector ${showSelector({ matchLabels: spec.selector })} matches no pod`
 
@@ -118,6 +125,8 @@ export function describeClosedPort(
   if (!pod) return undefined
   const { open = [], placeholder } = listeners.get(pod.metadata.uid) ?? {}
   const where = endpoints.length === 1 ? 'its pod' : `${closed.length} of its ${endpoints.length} pods`
+  const protocol = findOtherProtocol([port], pod, listeners)
+  if (protocol) return `${mapping}, which is open only for ${protocol} in ${where}`
   if (port.protocol === 'UDP') return `${mapping}, on which nothing receives UDP in ${where}`
   const address = findMisbound([port], pod, listeners)
   if (address) return `${mapping}, which is bound to ${address} in ${where}; it has to be bound to 0.0.0.0`

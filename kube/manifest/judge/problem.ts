@@ -4,7 +4,8 @@ import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { type AnyObject, type Pod, showRef } from '../../api/objects.ts'
 import type { Declared } from '../catalog.ts'
 import type { FieldPath } from '../read/parsed.ts'
-import type { Snapshot } from './snapshot.ts'
+import type { Cause } from './pod-failures/evidence.ts'
+import { type Snapshot, servicesOf } from './snapshot.ts'
 
 /** Its message begins with its object. */
 export interface AppProblem extends Problem {
@@ -21,6 +22,8 @@ export interface AppProblem extends Problem {
   readonly isPending?: boolean
   /** It could not be found out whether the object works. */
   readonly isUnknown?: true
+  /** It is a warning that may explain a failure. */
+  readonly isHint?: boolean
   /** It is only advice if the app's own test passes. */
   readonly yieldsToTest?: boolean
   /** The app needs its object, so a test excuses it only with a check that has run. */
@@ -38,5 +41,13 @@ export function locate(finding: UnlocatedProblem, declared: Declared): AppProble
 export const isFailure = (problem: AppProblem): boolean => isError(problem) && !problem.isPending && !problem.isUnknown
 
 export const showProblem = ({ message, cause }: Problem): string => (cause ? `${message}: ${cause}` : message)
+
+/** The advice of a pod's cause; for a wrong name, with those under which the pod finds the app's Services. */
+export function adviseOn({ next, isAboutAddress }: Cause, { metadata }: Pod, snapshot: Snapshot): string {
+  const names = (isAboutAddress ? servicesOf(snapshot) : []).map(({ declared: { ref } }) =>
+    ref.namespace === metadata.namespace ? ref.name : `${ref.name}.${ref.namespace}`,
+  )
+  return names.length > 0 ? `${next} The app's Services: ${names.join(', ')}.` : next
+}
 
 export const logsCommand = ({ lab, app }: Snapshot): string => commandFor(lab, 'logs', app)

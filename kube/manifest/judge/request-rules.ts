@@ -5,10 +5,10 @@ import type { Declared } from '../catalog.ts'
 import { endpointsOf, type ServicePort, tcpPortsOf } from '../service-ports.ts'
 import { describeBlock, findBlocking, findBlockingOutsiders } from './network-policies.ts'
 import { type Patience, patience } from './patience.ts'
-import { explainLocalhost } from './pod-failures/crash-causes.ts'
+import { explainLocalhost, explainLog } from './pod-failures/crash-causes.ts'
 import { lastWords } from './pod-failures/evidence.ts'
 import { findScheme, hasOwnAddress, isRouted } from './ports.ts'
-import { type AppProblem, locate, logsCommand, type UnlocatedProblem } from './problem.ts'
+import { type AppProblem, adviseOn, locate, logsCommand, type UnlocatedProblem } from './problem.ts'
 import { isMeantToBeIdle } from './service-rules.ts'
 import { type Outcome, type Response, type Snapshot, servicesOf } from './snapshot.ts'
 import { mayPass } from './timing.ts'
@@ -86,17 +86,17 @@ function examineResponse(response: Response, snapshot: Snapshot): AppProblem | u
       next: `Compare the paths and ports of its Service and its Ingress or route with what the pods serve: ${logsCommand(snapshot)}`,
       severity: 'warning',
     }
+  const endpoints = backend ? endpointsOf(backend.service, snapshot.pods) : []
+  const [pod] = endpoints
+  const stderr = log ? lastWords(log.container.name, log.text) : []
+  const cause = pod && explainLog(pod, stderr)
   const localhost = log && explainLocalhost(log.text, log.container)
   return {
     ...about,
     message: `${object} answers with a server error`,
     cause: localhost ? `${request}; container ${log.container.name} ${localhost.message}` : request,
-    stderr: log ? lastWords(log.container.name, log.text) : [],
-    next: localhost?.next ?? `Read its log: ${logsCommand(snapshot)}`,
-    isPending: mayPass(
-      snapshot,
-      backend ? endpointsOf(backend.service, snapshot.pods) : [],
-      patienceFor(outcome.status),
-    ),
+    stderr,
+    next: localhost?.next ?? (cause ? adviseOn(cause, pod, snapshot) : `Read its log: ${logsCommand(snapshot)}`),
+    isPending: mayPass(snapshot, endpoints, patienceFor(outcome.status)),
   }
 }

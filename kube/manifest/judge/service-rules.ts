@@ -29,6 +29,7 @@ import {
   describeClosedPort,
   describeEmptySelector,
   findMisbound,
+  findOtherProtocol,
   hasOwnAddress,
   isRouted,
   isUndeclared,
@@ -145,6 +146,7 @@ function examineSelector(found: Case): UnlocatedProblem {
     cause: describeEmptySelector(service),
     next: adviseOnSelector(declared, { matchLabels: service.spec.selector ?? {} }, catalog, meant),
     severity: errorIf(Boolean(isNeeded)),
+    isHint: meant !== undefined,
     isPending: Boolean(isNeeded) && mayPass(snapshot, [], { seconds }),
   }
 }
@@ -207,7 +209,8 @@ function examinePorts(found: Case): UnlocatedProblem | undefined {
   const receivers = endpoints.filter(pod => ports.some(port => targetOf(pod, port) !== undefined))
   const isMisnamed = receivers.length === 0
   const closed = (isMisnamed ? endpoints : receivers).filter(isClosed)
-  const isListening = (pod: Pod): boolean => Boolean(openPortsOf(pod)?.length || findMisbound(ports, pod, listeners))
+  const isListening = (pod: Pod): boolean =>
+    Boolean(openPortsOf(pod)?.length || findMisbound(ports, pod, listeners) || findOtherProtocol(ports, pod, listeners))
   const pod = closed.find(isListening) ?? closed[0]
   const port = pod && (ports.find(each => findMisbound([each], pod, listeners)) ?? ports[0])
   if (!pod || !port) return examineDeclaredPorts(found)
@@ -232,6 +235,7 @@ function examinePorts(found: Case): UnlocatedProblem | undefined {
     severity: errorIf(fails),
     yieldsToTest: fails && (!isNeeded || listensElsewhere),
     isNeeded,
+    isHint: isDead,
     isPending: !isMisnamed && mayPass(snapshot, closed, fails ? { ...fault, isCurable: true } : doubt),
   }
 }
@@ -256,6 +260,8 @@ function examineDeclaredPorts(found: Case): UnlocatedProblem | undefined {
 function adviseOnPort({ snapshot, declared, service, ports }: Case, pod: Pod, working?: Pod): string {
   const { open, placeholder } = snapshot.listeners.get(pod.metadata.uid) ?? {}
   if (findMisbound(ports, pod, snapshot.listeners)) return 'Let the program listen on 0.0.0.0.'
+  const protocol = findOtherProtocol(ports, pod, snapshot.listeners)
+  if (protocol) return `Write \`protocol: ${protocol}\` for that port.`
   const isMeant = (workload: Declared): boolean =>
     working
       ? belongsTo(working, workload.object)

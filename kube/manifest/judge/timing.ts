@@ -23,7 +23,7 @@ import {
   startOf,
   warningsOf,
 } from './pod-failures/evidence.ts'
-import { findMisbound, isUndeclared } from './ports.ts'
+import { findMisbound, findOtherProtocol, isUndeclared } from './ports.ts'
 import type { History, LabSnapshot, Progress } from './snapshot.ts'
 
 const never = Number.POSITIVE_INFINITY
@@ -57,7 +57,7 @@ export function mayRecover(snapshot: LabSnapshot, { evidence: { pod, crash }, ca
 export function choosePatience(pod: Pod, ports: readonly ServicePort[], { listeners }: LabSnapshot): number {
   const { open = [], placeholder } = listeners.get(pod.metadata.uid) ?? {}
   if (placeholder) return patience.settle
-  if (findMisbound(ports, pod, listeners)) return patience.brief
+  if (findMisbound(ports, pod, listeners) ?? findOtherProtocol(ports, pod, listeners)) return patience.brief
   // It may be waiting for a server, and an open port may be a sidecar's.
   if (open.length === 0 || pod.spec.containers.length > 1) return patience.silent
   return ports.every(port => isUndeclared(port, [pod])) ? patience.brief : patience.long

@@ -174,7 +174,16 @@ test.each<[string, Scene, RegExp]>([
     { objects: [web, exposed], sockets: { web: { placeholder: 'tail' } } },
     /tail is all that runs in its pod.*in the foreground/s,
   ],
-  ['TCP for a UDP server', { objects: [web, exposed], sockets: { web: { udp: [80] } } }, /nothing listens/],
+  [
+    'TCP for a UDP server',
+    { objects: [web, exposed], sockets: { web: { udp: [80] } } },
+    /only for UDP.*`protocol: UDP`/s,
+  ],
+  [
+    'TCP for a UDP server that no variable names',
+    { objects: [web, exposed, db, service('db')], sockets: { db: { udp: [80] } } },
+    /Service default\/db .*only for UDP/s,
+  ],
   [
     'a silent Service behind an Ingress',
     { objects: [db, service('db'), ingressTo('db')], ...silentDb },

@@ -3,6 +3,7 @@ import { AndamioError, exitCode, isError } from '../../../engine/errors.ts'
 import type { AnyObject } from '../../api/objects.ts'
 import { selects } from '../selectors.ts'
 import { findAddress } from './clients.ts'
+import { addHint, findHints } from './hints.ts'
 import { type AppProblem, isFailure } from './problem.ts'
 import { findRequestProblems } from './request-rules.ts'
 import { findServiceProblems } from './service-rules.ts'
@@ -26,8 +27,24 @@ export function judge(snapshot: Snapshot): Verdict {
   const ofRequests = inner.some(problem => isError(problem) && !problem.yieldsToTest)
     ? []
     : findRequestProblems(snapshot)
-  return toVerdict(snapshot.app, [...inner, ...findUnseenPods(snapshot), ...ofRequests])
+  const found = [...inner, ...findHints(snapshot), ...findUnseenPods(snapshot), ...ofRequests]
+  const hints = listHints(found)
+  function explain(problem: AppProblem): AppProblem {
+    if (!isError(problem)) return problem
+    // A blocked request has its cause already.
+    if (ofRequests.includes(problem) && !problem.policies) return addHint(problem, hints[0])
+    const { cause } = snapshot.workloads.find(({ declared }) => declared === problem.declared)?.failure ?? {}
+    const fits = (hint: AppProblem) => hint.declared === problem.declared || cause?.isAboutAddress
+    return cause?.isCurable ? addHint(problem, hints.find(fits)) : problem
+  }
+  return toVerdict(snapshot.app, found.map(explain))
 }
+
+/** Those about a workload's own settings come first. */
+export const listHints = (problems: readonly AppProblem[]): readonly AppProblem[] =>
+  problems
+    .filter(problem => problem.isHint && !isError(problem))
+    .sort((one, other) => Number(one.declared?.ref.kind === 'Service') - Number(other.declared?.ref.kind === 'Service'))
 
 /** A client is not blamed for as long as its server may still start, unless it has failed for good. */
 function putCausesFirst(problems: readonly AppProblem[], snapshot: Snapshot): readonly AppProblem[] {

@@ -11,7 +11,7 @@ import { examineLiveness } from './liveness-rules.ts'
 import { patience } from './patience.ts'
 import { describeFailure, isOnlyWaiting, type PodFailure, rankFailure } from './pod-failures/cause.ts'
 import { findCrash, isOnLostNode, lastChangeOf, quoteEvidence, startOf } from './pod-failures/evidence.ts'
-import { type AppProblem, locate, logsCommand, type UnlocatedProblem } from './problem.ts'
+import { type AppProblem, adviseOn, locate, logsCommand, type UnlocatedProblem } from './problem.ts'
 import { type Snapshot, servicesOf, type Workload } from './snapshot.ts'
 import { mayPass, mayRecover, probeDelayOf } from './timing.ts'
 
@@ -65,12 +65,10 @@ function examine(workload: Workload, snapshot: Snapshot): UnlocatedProblem | und
 
 function explain(failure: PodFailure, live: AnyObject, snapshot: Snapshot) {
   const { evidence, cause } = failure
-  const names = cause.isAboutAddress ? servicesOf(snapshot).map(({ declared }) => declared.ref.name) : []
-  const services = names.length > 0 ? ` The app's Services: ${names.join(', ')}.` : ''
   return {
     cause: describeFailure(failure),
     stderr: quoteEvidence(evidence),
-    next: cause.next + services + adviseUndo(snapshot.lab, live, evidence.pod),
+    next: adviseOn(cause, evidence.pod, snapshot) + adviseUndo(snapshot.lab, live, evidence.pod),
   }
 }
 

@@ -73,6 +73,7 @@ export function findUnresolved(
       next: adviseOnMissing(first, ofKind, isApp(first.declared)),
       severity: errorIf(group.some(use => use.isEssential)),
       undeclared: first.ref,
+      ...(first.address && { address: first.address.host }),
       missing: [first.ref.kind, first.ref.name, ...keys],
       async isResolved(reader) {
         const live = await reader.find(first.ref)
@@ -203,7 +204,8 @@ const namesNoNamespace = ({ bundle, place, ref }: Declared): boolean =>
 /** What a reference may have meant, and how the app's entry could supply the object. */
 function adviseOnMissing(use: Use, ofKind: readonly Declared[], isApp: boolean): string {
   const { ref, declared } = use
-  const namesake = ofKind.find(other => other.ref.name === ref.name)
+  const namesakes = ofKind.filter(other => other.ref.name === ref.name)
+  const namesake = namesakes.find(other => other.bundle === declared.bundle) ?? namesakes[0]
   const elsewhere = namesake && `${namesake.id}, at ${namesake.place}, is in another namespace`
   if (namesake && use.address) return `${elsewhere}: write the host ${ref.name}.${namesake.ref.namespace}.svc`
   if (namesake?.bundle === declared.bundle && isApp && ref.namespace === 'default' && namesNoNamespace(declared))
@@ -257,6 +259,7 @@ function findMissingParts(
     {
       declared: first.use.declared,
       path: first.path,
+      ...(first.use.address && { address: first.use.address.host }),
       message: `${nameUsers(missing.map(({ use }) => use))} to the ${parts} of ${target.id}, which has ${present.length > 0 ? `only ${present.join(', ')}` : 'none'}`,
       next: `${add} ${them} at ${target.place}${supply ? `, or supply ${them} ${supply}` : '.'}`,
       severity: errorIf(missing.some(({ use }) => use.isEssential && (isService || !isCreatedLater(use)))),

@@ -241,7 +241,7 @@ const cases: readonly (readonly [string, Objects, Objects])[] = [
       rewriting('/', '/'),
       rewriting('/api/(.*)', '/$1'),
       rewriting('/api', '/', { ingressClassName: 'traefik' }),
-      objectOf('networking.k8s.io/v1', 'IngressClass', 'traefik'),
+      objectOf('networking.k8s.io/v1', 'IngressClass', 'traefik', { spec: { controller: 'a.test/b' } }),
     ],
   ],
   [

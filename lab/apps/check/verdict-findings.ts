@@ -15,7 +15,7 @@ import type { Finding } from './finding.ts'
 import { type PlannedNode, selectNodes } from './scheduling.ts'
 import { maySelectOthers } from './services.ts'
 
-/** The findings about Services, and the Ingress objects that fail, whose missing backends are reported as such. */
+/** The findings about Services and workloads, and the Ingress objects that fail, whose missing backends are reported as such. */
 export function judgeFiles(catalog: Catalog, objects: readonly Declared[], entry: PlannedNode | undefined) {
   const mayRunOnEntry = ({ object }: Declared): boolean =>
     podTemplatePath(object) !== undefined &&
@@ -44,12 +44,13 @@ export function judgeFiles(catalog: Catalog, objects: readonly Declared[], entry
       ...(policies && { omit: policies.map(({ kind, metadata }) => `${kind}/${metadata.name}`), isResolved }),
     }
   }
-  const problems = listProblems()
-  const about = (kind: string) =>
-    problems.flatMap(problem => (problem.declared?.ref.kind === kind ? { problem, declared: problem.declared } : []))
+  const problems = listProblems().flatMap(problem => (problem.declared ? { problem, declared: problem.declared } : []))
+  const { ingresses = [], others = [] } = Object.groupBy(problems, ({ declared }) =>
+    declared.ref.kind === 'Ingress' ? 'ingresses' : 'others',
+  )
   return {
-    findings: about('Service').flatMap(({ problem, declared }) => toFinding(problem, declared)),
-    failing: about('Ingress').map(({ declared }) => declared),
+    findings: others.flatMap(({ problem, declared }) => toFinding(problem, declared)),
+    failing: ingresses.map(({ declared }) => declared),
   }
 }
 

@@ -139,6 +139,9 @@ test.each([
   ['HTTP probe failed with statuscode: 404', { open: [80], local: [] }, /answers 404 for \/health/],
   ['HTTP probe failed with statuscode: 503', { open: [80], local: [] }, /is not ready: .*503/],
   ['connection refused', { open: [], local: [] }, /is not ready: .*refused/],
+  ['HTTP probe failed with statuscode: 400', { open: [80], local: [] }, /answers 400 for \/health/],
+  ['exec: "curl": executable file not found in $PATH', { open: [80], local: [] }, /: curl is not found/],
+  ['/bin/sh: 1: curl: not found', { open: [80], local: [] }, /: curl is not found/],
   ['connection refused', { open: [], local: [], placeholder: 'tail' }, /it runs only tail/],
 ])('a readiness probe that ends with %s, for %j', (message, listeners, text) => {
   const pod = podOf('web', running(5, false), { readinessProbe: { httpGet: { port: 80, path: '/health' } } })
@@ -159,4 +162,21 @@ test.each([
   ]
   const cause = explain(pod, { warnings })
   expect([cause?.seconds, cause?.attemptedAt]).toEqual([seconds, seconds && 40])
+})
+
+test('a script of a ConfigMap needs a mode', () => {
+  const pod = podOf('web', crashed({ reason: 'StartError', message: 'exec: "/data/start.sh": permission denied' }))
+  const adviceFor = (source: object) =>
+    explain({ ...pod, spec: { ...pod.spec, volumes: [{ name: 'data', ...source }] } })?.next
+  expect([adviceFor({ configMap: {} }), adviceFor({ emptyDir: {} })]).toEqual([
+    expect.stringContaining('`defaultMode: 0755` in its volume data'),
+    expect.stringContaining('COPY'),
+  ])
+})
+
+// As Python 3.13 prints it.
+test("the last words have a long error, and none of a traceback's sources", () => {
+  const error = `RuntimeError: ${'x'.repeat(250)}`
+  const log = `started\nTraceback (most recent call last):\n  File "a.py", line 1, in f\n    raise RuntimeError(body)\n${error}\n`
+  expect(lastWords('web', log)).toEqual(['log web: started', `log web: ${error}`])
 })

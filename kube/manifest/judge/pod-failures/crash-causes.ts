@@ -1,4 +1,5 @@
 /** The causes of a container's crash. To name a new one, add a function to `causes`; the first that answers wins. */
+import { join } from 'node:path/posix'
 import type { Problem } from '../../../../engine/errors.ts'
 import type { Pod } from '../../../api/objects.ts'
 import { formatRestarts, podState } from '../../../api/readiness.ts'
@@ -15,6 +16,9 @@ interface Case extends Evidence {
 
 /** Its message follows the name of the container. */
 type Explain = (found: Case) => Cause | undefined
+
+/** Needs no crash. */
+type ExplainLog = (found: Pick<Case, 'pod' | 'log' | 'container'>) => Cause | undefined
 
 /** The same image fails in the same way every time. */
 const certain = { seconds: 0, crashes: 1 } as const
@@ -93,11 +97,15 @@ const notExecuted: Explain = ({ log }) => {
       }
 }
 
-const missingCommand: Explain = ({ crash }) => {
+const missingCommand: Explain = ({ crash, pod, container }) => {
   const [, command, error = ''] = /exec: "(.*?)": (.*?)(: unknown)?$/m.exec(crash.message) ?? []
   if (!command) return undefined
+  const mount = container?.volumeMounts?.findLast(({ mountPath }) => `${command}/`.startsWith(join(mountPath, '/')))
+  const { configMap, secret, projected } = pod.spec.volumes?.find(({ name }) => name === mount?.name) ?? {}
+  const remedy =
+    (configMap ?? secret ?? projected) ? `\`defaultMode: 0755\` in its volume ${mount?.name}` : '`COPY --chmod=755`'
   const next = error.includes('permission denied')
-    ? 'Make the file executable: `COPY --chmod=755`.'
+    ? `Make the file executable: ${remedy}.`
     : "Correct the container's `command`, or the `CMD` or `ENTRYPOINT` of its Dockerfile."
   return { message: `cannot start ${command}: ${error}`, next, ...certain }
 }
@@ -117,7 +125,7 @@ const carriageReturn: Explain = ({ log }) =>
     ? { message: 'runs a script with Windows line endings (CRLF)', next: saveWithLf, ...repeated }
     : undefined
 
-const unwritableVolume: Explain = ({ log, container }) => {
+const unwritableVolume: ExplainLog = ({ log, container }) => {
   const refusals = log
     .split('\n')
     .filter(line => /permission denied|EACCES|not permitted|read-only file system/i.test(line))
@@ -147,14 +155,14 @@ export function explainLocalhost(log: string, container: Container | undefined):
 }
 
 /** Another container of the pod may open the port later. */
-const localhost: Explain = ({ pod: { spec }, log, container }) => {
+const localhost: ExplainLog = ({ pod: { spec }, log, container }) => {
   const isAlone = spec.containers.length === 1 && !spec.initContainers?.some(({ restartPolicy }) => restartPolicy)
   const found = isAlone && !spec.hostNetwork && explainLocalhost(log, container)
   return found ? { ...found, ...repeated } : undefined
 }
 
 /** CoreDNS remembers for 30 s that a name does not exist. */
-const unknownHost: Explain = ({ log }) =>
+const unknownHost: ExplainLog = ({ log }) =>
   /ENOTFOUND|EAI_AGAIN|no such host|UnknownHost|host not found|could not (translate|resolve) host|name or service not known|name resolution/i.test(
     log,
   )
@@ -168,7 +176,7 @@ const unknownHost: Explain = ({ log }) =>
     : undefined
 
 /** A database may open its port some time before it accepts clients. */
-const noConnection: Explain = ({ log }) =>
+const noConnection: ExplainLog = ({ log }) =>
   connectionFailure.test(log)
     ? {
         message: 'exits because it cannot connect to a server',
@@ -209,6 +217,12 @@ const causes: readonly Explain[] = [
   noConnection,
   completed,
 ]
+
+/** What the last words of a pod's first container say about a wrong answer. */
+export function explainLog(pod: Pod, lines: readonly string[]): Cause | undefined {
+  const found = { pod, log: lines.join('\n'), container: pod.spec.containers[0] }
+  return [unwritableVolume, localhost, unknownHost, noConnection].map(explain => explain(found)).find(Boolean)
+}
 
 function describeExit({ pod, crash: { exitCode, reason, message } }: Case): Cause {
   if (reason === 'StartError')

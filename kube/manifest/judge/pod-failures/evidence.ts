@@ -166,7 +166,7 @@ export const isOnLostNode = ({ spec, status: { conditions } }: Pod): boolean =>
 export function findFailedProbe({ spec, status }: Pod, warnings: readonly Event[]) {
   const unready = status.containerStatuses?.find(({ ready, state }) => !ready && state?.running)
   const container = spec.containers.find(({ name }) => name === unready?.name)
-  const { message } = warnings.findLast(({ message }) => message?.startsWith('Readiness probe failed')) ?? {}
+  const { message } = warnings.findLast(({ message }) => /^Readiness probe (failed|errored)/.test(message ?? '')) ?? {}
   const startedAt = secondsOf(unready?.state?.running?.startedAt)
   return container?.readinessProbe && message ? { container, message, startedAt } : undefined
 }
@@ -254,19 +254,22 @@ async function readProgram(nodes: Nodes, { spec }: Pod, { id }: Crash, log: stri
 }
 
 const shownLines = 3
-const stackFrame = /^\s+(at |File "|\.\.\. \d+ )|^[\s{}^~]*$|^Node\.js v/
+const stackFrame = /^\s+(at |File "|\.\.\. \d+ )|^[\s{}^~]*$|^Node\.js v|^Traceback \(|^During handling of /
+/** Python prints the source below each frame. */
+const sourceLine = /(?<=^ +File ".*\n)( {4}.*\n)+/gm
 const namesError = /error|exception|fatal|panic|refused|denied/i
 
 /** The end of a log without its stack frames. If an earlier line names the error, it comes first. */
 export function lastWords(container: string, log: string): readonly string[] {
   const lines = stripVTControlCharacters(log)
+    .replaceAll(sourceLine, '')
     .split('\n')
     .filter(line => !stackFrame.test(line))
   // Indented lines continue an error, as its fields do in Node.js.
   const error = lines.findLastIndex(line => /^\S/.test(line) && namesError.test(line))
   const isCutOff = error >= 0 && error < lines.length - shownLines
   const shown = isCutOff ? [lines[error] ?? '', ...lines.slice(1 - shownLines)] : lines.slice(-shownLines)
-  return shown.map(line => `log ${container}: ${clip(line.trim(), 200)}`)
+  return shown.map(line => `log ${container}: ${clip(line.trim(), line === lines[error] ? 320 : 200)}`)
 }
 
 /** The container's own last words; without any, the last warning. */

@@ -6,6 +6,16 @@ import { type Cause, type Evidence, findFailedProbe } from './evidence.ts'
 /** The program may be waiting for another workload. */
 const stalled = { seconds: 0, isCurable: true, warnAfterSeconds: 10 } as const
 
+const openPath = "Write a path that needs no login as the probe's `path`."
+
+/** The statuses that no program gives because it is starting. */
+const refusals: Readonly<Record<string, string>> = {
+  400: "The probe sends the pod's address as its Host. Allow that, or set another under `httpHeaders`.",
+  401: openPath,
+  403: openPath,
+  404: "Write a path that the program serves as the probe's `path`.",
+}
+
 export function explainProbe({ pod, warnings, listeners }: Evidence): Cause | undefined {
   const failed = findFailedProbe(pod, warnings)
   if (!failed || !listeners) return undefined
@@ -22,15 +32,26 @@ export function explainProbe({ pod, warnings, listeners }: Evidence): Cause | un
     isCurable: true,
     warnAfterSeconds: patience.long,
   }
+  const [, missing] =
+    /exec: "(.+?)": (?:executable file not found|stat )|sh: (?:(?:line )?\d+: )?(\S+): (?:command )?not found/
+      .exec(failed.message)
+      ?.filter(Boolean) ?? []
+  if (missing)
+    return because(
+      `${missing} is not found in its image`,
+      'Install it, or use `httpGet` or `tcpSocket`.',
+      patience.brief,
+    )
   const target = httpGet ?? tcpSocket
   const port = target && !target.host ? resolvePort(pod, target.port) : undefined
   if (port === undefined) return unexplained
   const { open, local, ipv6Only = [], placeholder } = listeners
   if (placeholder) return because(`it runs only ${placeholder}`, startInForeground, patience.settle / 2)
   if (open.includes(port)) {
-    if (!failed.message.includes('statuscode: 404')) return unexplained
-    const next = "Write a path that the program serves as the probe's `path`."
-    return because(`the program answers 404 for ${httpGet?.path ?? '/'}`, next, patience.long / 2)
+    const [, status = ''] = /statuscode: (\d+)/.exec(failed.message) ?? []
+    const next = refusals[status]
+    if (!next) return unexplained
+    return because(`the program answers ${status} for ${httpGet?.path ?? '/'}`, next, patience.long / 2)
   }
   const address = ipv6Only.includes(port) ? 'IPv6 alone' : local.includes(port) && 'localhost'
   if (address)

@@ -32,6 +32,7 @@ interface Trial {
   readonly isRestore?: boolean
   /** Of the pod. */
   readonly openPorts?: number[]
+  readonly env?: readonly object[]
   /** The run has changed something, and waits for the app. */
   readonly isStarting?: boolean
 }
@@ -54,7 +55,7 @@ async function up(checks: readonly object[] | undefined, { server = createServer
   lab.openPorts = trial.openPorts ?? [5000]
   writeProgram(lab.folder, 'bin/kubectl', kubectl)
   const db = objectOf('v1', 'Secret', 'db', { data: { password: btoa(`${password}\n`) } })
-  const documents = documentsOf([deployment('web'), service('web', 30001), db])
+  const documents = documentsOf([deployment('web', { container: { env: trial.env ?? [] } }), service('web', 30001), db])
   const facts = {
     [systemsFact]: [{ name: 'shop', summary: '', vars: {}, use: () => ({ documents }) }],
     [selectedAppFact]: undefined,
@@ -193,6 +194,11 @@ test('a pod that listens only on another port fails the app, unless its test pas
 test('a test of which nothing has run does not excuse a NodePort without a listener', async () => {
   const { failure } = await up([{ run: 'true' }], { openPorts: [9], isRestore: true })
   expect(failure).toMatchObject({ code: 'state-unknown', message: expect.stringContaining('leads to no listener') })
+})
+
+test('a failure names a variable with the address of a Service that the app lacks', async () => {
+  const { failure } = await up([{ run: 'exit 1' }], { env: [{ name: 'API_URL', value: 'http://api:8080' }] })
+  expect(failure?.next).toMatch(/^This may be the cause: Deployment default\/web refers to Service default\/api/)
 })
 
 test("a submission's test never runs", async () => {

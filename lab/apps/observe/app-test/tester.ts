@@ -5,17 +5,18 @@ import type { Run } from '../../../../engine/play/run/run.ts'
 import { CheckFailed } from '../../../../engine/play/steps/checks.ts'
 import { cluster } from '../../../../kube/api/cluster.ts'
 import type { ClusterReader } from '../../../../kube/api/reader.ts'
+import { addHint } from '../../../../kube/manifest/judge/hints.ts'
 import { type AppProblem, isFailure } from '../../../../kube/manifest/judge/problem.ts'
 import { patienceFor } from '../../../../kube/manifest/judge/request-rules.ts'
 import type { Snapshot } from '../../../../kube/manifest/judge/snapshot.ts'
 import { mayPass } from '../../../../kube/manifest/judge/timing.ts'
-import { toVerdict, type Verdict } from '../../../../kube/manifest/judge/verdict.ts'
+import { listHints, toVerdict, type Verdict } from '../../../../kube/manifest/judge/verdict.ts'
 import { compare, showExpected } from '../../../checks/expectations.ts'
 import { onlyReads, readTest, showCheck } from '../../read/test-field.ts'
 import type { TestCheck } from '../../read/test-forms.ts'
 import { type Answer, NotTried, podsBehind } from './answer.ts'
 import { runCommand } from './commands.ts'
-import { createMask, quoteLogs, quoteOutput } from './evidence.ts'
+import { adviseOnLogs, createMask, findWrongAddress, quoteLogs, quoteOutput, readLogs } from './evidence.ts'
 import { sendTestRequest } from './requests.ts'
 
 /** With `reads`, a run sends only the GET requests of a test, and so changes no data. */
@@ -69,7 +70,9 @@ export class AppTester {
       const since = history?.hasChanged ? firstTries.getOrInsert(index, now) : undefined
       const pods = workloads.flatMap(workload => workload.pods)
       const isPending = !problem.isUnknown && mayPass(snapshot, pods, { ...patienceFor(status), since })
-      problems.push({ ...problem, ...(isPending && { isPending }) })
+      const hint =
+        isPending || problem.isUnknown ? undefined : (findWrongAddress(snapshot) ?? listHints(verdict.problems)[0])
+      problems.push({ ...addHint(problem, hint), ...(isPending && { isPending }) })
       break
     }
     const test = {
@@ -90,14 +93,15 @@ export class AppTester {
     const object = showCheck(check)
     const mask = createMask(check, snapshot)
     const fail = async (got: string, { status, text = '' }: Partial<Answer> = {}) => {
-      const logs = await quoteLogs(this.#reader, podsBehind(check, snapshot), mask)
+      const pods = podsBehind(check, snapshot)
+      const logs = await readLogs(this.#reader, pods, mask)
       const expected = Object.entries(check.expect).map(([field, wanted]) => `${field} ${showExpected(wanted ?? '')}`)
       const problem: AppProblem = {
         object,
         message: `${object} fails the test`,
         cause: mask(`expected ${expected.join(' and ')}; ${got}`),
-        stderr: [...quoteOutput(check, text, mask), ...logs],
-        next: `Correct the app or its test. For the whole log: ${commandFor(run.lab, 'logs', snapshot.app)}`,
+        stderr: [...quoteOutput(check, text, mask), ...quoteLogs(logs, pods)],
+        next: `${adviseOnLogs(logs, pods, snapshot)} For the whole log: ${commandFor(run.lab, 'logs', snapshot.app)}`,
       }
       return { problem, status }
     }
