@@ -15,12 +15,15 @@ import { createCaCertificate, createServerCertificate } from '../../engine/pki/x
 import { labOf, runningOnLocalhost, strictProvider } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
 import { waitForOutput } from '../../engine/process/testing/children.ts'
+import type { Emit } from '../../engine/report/events.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { template } from '../../engine/resources/template.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { cacheFolder } from '../../engine/state/folders.ts'
 import { writeProgram } from '../../engine/testing/files.ts'
-import { useSharedFolder } from '../../engine/testing/scratch.ts'
+import { useSharedFolder, writeFolder } from '../../engine/testing/scratch.ts'
+import { buildContext } from '../../kube/images/context.ts'
+import { buildOnHost } from '../../kube/images/host-build.ts'
 import { cachedRegistriesFact, readCachedRegistries } from '../../kube/images/public-in-registry.ts'
 import { labRegistry, openRegistryIdentity, registryFact } from '../../kube/registry/identity.ts'
 import { Hub } from '../../kube/registry/testing/hub.ts'
@@ -153,20 +156,22 @@ interface Lab {
   readonly pods?: readonly object[]
 }
 
-/** Returns what has changed, and the failures that were ignored. */
-async function up(images: readonly string[], { provider = 'docker', check = false, pods = [] }: Lab = {}) {
-  const reported: string[] = []
-  const run = createRun({
+const createLabRun = ({ provider = 'docker', check = false }: Lab, emit: Emit = () => undefined) =>
+  createRun({
     options: { check },
     lab: { ...labOf(['one'], { registry: ['one'], cluster: ['one'] }), provider },
     provider: strictProvider({ one: { ...runningOnLocalhost, address } as typeof runningOnLocalhost }),
     stateFolder,
     connect: async () => connect(),
-    emit(event) {
-      if (event.type !== 'resource.end') return
-      if (event.outcome !== 'ok' || event.ignored)
-        reported.push(event.ignored?.message ?? event.failure?.message ?? event.id)
-    },
+    emit,
+  })
+
+/** Returns what has changed, and the failures that were ignored. */
+async function up(images: readonly string[], { pods = [], ...lab }: Lab = {}) {
+  const reported: string[] = []
+  const run = createLabRun(lab, event => {
+    if (event.type === 'resource.end' && (event.outcome !== 'ok' || event.ignored))
+      reported.push((event.ignored ?? event.failure)?.message ?? event.id)
   })
   const documents = images.map(image => ({ object: podOf(image) }))
   run.facts.set(systemsFact, [{ name: 'shop', vars: {}, use: () => ({ documents }) } as unknown as AnySystem])
@@ -297,6 +302,26 @@ test("without the lab's registry, a node pulls from the public one", async () =>
   await onHost('kill -KILL "$(cat /run/registry.pid)"')
   expect(await pull('ana/web:1').finally(startRegistry)).toBe(digest)
   expect([...clients]).toEqual(['andamio', 'containerd'])
+})
+
+test("a builder on this machine takes a pod's image as its base, and pushes beside the cached images", async () => {
+  const { layers } = hub.push('ana/web:1')
+  await up(['ana/web:1'])
+  writeProgram(folder, 'systemd-run', 'while [ "$1" != -- ]; do shift; done; shift; exec "$@"')
+  const { user, pushPort } = labRegistry
+  await onHost(sh`printf %s ${identity.passwordFile.reveal()} >/etc/docker/registry/htpasswd
+mkdir -p /var/lib/andamio; mount -t tmpfs none /var/lib/andamio
+setpriv --reuid 1 --regid 1 --clear-groups docker-registry serve /etc/docker/registry/push.yml >/dev/null 2>&1 &
+until curl -ks https://${address}:${pushPort}/v2/; do sleep 0.1; done`)
+  const sources = writeFolder({ Dockerfile: 'FROM ana/web:1\nCOPY page /page\n', page: 'hola' })
+  const image = buildContext({ name: 'own', folder: sources, dockerfile: join(sources, 'Dockerfile') }, 'linux/amd64')
+  const login = { user, password: identity.password }
+  const to = { reference: `${address}:${pushPort}/own:1`, login, ca: identity.ca, hint: '', secretRules: undefined }
+  const run = createLabRun({})
+  await run.hosts.find()
+  const builder = { on: await run.hosts.writer('one'), memoryMiB: 512, onStep() {}, settingsOf: () => ({}) }
+  await buildOnHost(builder, image, to).finally(() => run.close())
+  expect([hub.listSentLayers(), hub.pullsLeft]).toEqual([layers.toSorted(), 99])
 })
 
 test('an image that the nodes have is not fetched', async () => {
