@@ -68,6 +68,7 @@ import { chooseBuild, keepBuiltFallbacks, listAddOnDownloads, provideAddOns } fr
 import { chooseHypervisor, withLabKernel } from './hypervisor.ts'
 import { imageCacheOf, partsOfRun, recordParts, useParts } from './parts.ts'
 import { type PartsPlan, planParts, type Wanted } from './parts-plan.ts'
+import { listUncached } from './pulled-images.ts'
 import { confirmUpdate, stopForUpdate } from './update.ts'
 
 /** Imports or builds the missing parts of the mirror that the inventory uses. Prints nothing if it uses none. */
@@ -220,13 +221,14 @@ async function announceImport(run: Run, archive: MirrorArchive): Promise<void> {
 export const describeImport = (archive: MirrorArchive): string =>
   `imported from ${describeArchiveLocation(archive)}, and only the missing parts are built`
 
-/** The inventory's mirror archive, if it may have something that this run would otherwise build. Reads only. */
+/** The inventory's mirror archive, if it may have something that this run would otherwise build or pull. Reads only. */
 export async function findArchiveToImport(run: Run): Promise<MirrorArchive | undefined> {
   const { mirror: named, file } = run.lab
   if (!named) return undefined
   const path = () => resolve(dirname(file), expandHome(named.archive))
   const archive = { archive: isUrl(named.archive) ? named.archive : path(), sha256: named.sha256.toLowerCase() }
-  const missing = { steps: (await planMirror(run)).missing, images: missingImages(run, archive) }
+  const pulled = run.lab.source === 'mirror' ? listUncached(run) : []
+  const missing = { steps: (await planMirror(run)).missing, images: missingImages(run, archive), pulled }
   return (await mayContainMissing(archive, missing, cacheFolder())) ? archive : undefined
 }
 
