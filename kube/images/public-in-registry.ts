@@ -104,7 +104,8 @@ export class RegistryStore implements BlobStore {
       ...(authorization ? [['header', `Authorization: ${authorization}`]] : []),
     ]
     const stdin = settings.map(([option, value]) => `${option} = ${JSON.stringify(value)}\n`).join('')
-    const call = sh`${raw(loadHostEnvironment)}\nrequest ${ca ?? ''} ${saveAs ? hexOf(saveAs) : ''}`
+    const call = sh`${raw(loadHostEnvironment)}
+request ${ca ?? ''} ${saveAs ? hexOf(saveAs) : ''}`
     const output = await this.#run(call, { what: `download from ${new URL(url).host}`, stdin })
     const [head = '', ...body] = output.split('\n\n')
     const status = Number.parseInt(head, 10)

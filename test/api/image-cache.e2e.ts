@@ -292,7 +292,6 @@ test("without the registry, a new lab gets this machine's copy", async () => {
   await down()
   stopHub()
   await up(['ana/web:1'])
-  await onHost(': >/etc/hosts')
   expect(await pull('ana/web:1')).toBe(digest)
 })
 
@@ -359,10 +358,17 @@ test.each<[string, string, () => unknown]>([
   ['private/web:1', 'needs a login', () => undefined],
   ['ana/limited:1', 'rate limit', () => Object.assign(hub, { pullsLeft: 0 }).push('ana/limited:1')],
   ['ana/refused:1', 'nodes reach the registry', stopHub],
-  ['ana/lost:1', 'cannot look up that name', () => onHost(': >/etc/hosts')],
 ])('behind the cache, a failed pull of %s says: %s', async (image, advice, arrange) => {
   hub.push('ana/web:1')
   await up(['ana/web:1'])
   await arrange()
   expect(await explainFailure(image)).toContain(advice)
+})
+
+test('behind the cache, a failed lookup is named', async () => {
+  hub.push('ana/web:1')
+  await up(['ana/web:1'])
+  await onHost(': >/etc/hosts')
+  // containerd remembers that file for some seconds.
+  await expect.poll(() => explainFailure('ana/lost:1')).toContain('cannot look up that name')
 })

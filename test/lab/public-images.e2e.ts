@@ -10,6 +10,7 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, expect } from 'vitest'
 import { stringify } from 'yaml'
 import { createCaCertificate, createServerCertificate } from '../../engine/pki/x509.ts'
+import { runForText } from '../../engine/process/testing/children.ts'
 import { sh } from '../../engine/shell/sh.ts'
 import { cacheFolder } from '../../engine/state/folders.ts'
 import { write, writeFiles } from '../../engine/testing/files.ts'
@@ -21,14 +22,14 @@ import { runLocalScript } from '../../providers/local/command.ts'
 import { oneHost, smallHosts } from '../support/lab.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { figure, say } from '../support/log.ts'
-import { changedIds } from '../support/run-playbook.ts'
+import { changedIds, commandLine, project } from '../support/run-playbook.ts'
 import { serveDns } from '../support/second-upstream/dns.ts'
 import { step } from '../support/step.ts'
 
 /** Reserved for benchmarks (RFC 2544). */
 const address = '198.18.0.53'
 const hubHost = 'registry-1.docker.io'
-const home = mkdtempSync(join(tmpdir(), 'andamio-public-images-'))
+const home = mkdtempSync(join(tmpdir(), 'andamio-hub-'))
 const at = (...path: string[]): string => join(home, ...path)
 
 await buildMirror({ cacheFolder: cacheFolder(), emit() {}, signal: new AbortController().signal }, [pauseProgram])
@@ -61,11 +62,17 @@ afterAll(async () => {
 const publicCache = join(cacheFolder(), 'public-images')
 for (const folder of [publicCache, at('cache')]) mkdirSync(folder, { recursive: true })
 writeFiles(home, { 'resolv.conf': `nameserver ${address}\n`, 'ca.pem': authority.certificate })
-const enter = sh`for path in /etc/resolv.conf ${publicCache}; do mount --make-slave "$(findmnt -no TARGET -T "$path")"; done
-mount --bind ${at('resolv.conf')} /etc/resolv.conf
-mount --bind ${at('cache')} ${publicCache}
-exec env ANDAMIO_NO_REGISTRY_CHECK= 'no_proxy=*' "$@"`
-const within = ['unshare', '--mount', '--propagation=unchanged', 'sh', '-euc', enter, 'sh']
+
+function withMount(source: string, target: string): readonly string[] {
+  const script = sh`mount --make-slave "$(findmnt -no TARGET -T ${target})"; mount --bind ${source} ${target}; exec "$@"`
+  return ['unshare', '--mount', '--propagation=unchanged', 'sh', '-euc', script, 'sh']
+}
+const withCache = withMount(at('cache'), publicCache)
+const within = [
+  ...withCache,
+  ...withMount(at('resolv.conf'), '/etc/resolv.conf'),
+  ...['env', 'ANDAMIO_NO_REGISTRY_CHECK=', 'no_proxy=*'],
+]
 
 function writeApp(name: string, kind: string, images: readonly string[]): string {
   const labels = { app: name }
@@ -86,6 +93,8 @@ const lab = useNewLab({
   inventory: {
     hosts: { ...smallHosts, worker1: worker, worker2: worker, worker3: worker },
     apps,
+    // An archive then needs no second kernel.
+    local: { hypervisor: 'uml' },
     vars: {
       'control-plane': { ignorePreflightErrors: ['NumCPU'] },
       images: { names: [] },
@@ -101,11 +110,69 @@ const countReady = (): Promise<number> =>
 step(
   'three workers run three public images, whose layers are fetched once',
   async () => {
-    await lab.converge('the first lab', { unsure: /./ })
+    await lab.converge('the first lab')
     expect([await countReady(), hub.listSentLayers(), hub.pullsLeft]).toEqual([3, layers, 97])
     hub.requests.length = 0
     say(`up with nothing to do: ${(await lab.succeed('up')).seconds.toFixed(1)} s`)
     expect(hub.requests, 'its requests').toEqual([])
+  },
+  firstUp,
+)
+
+const own = writeApp('own', 'Deployment', ['ana/own:1'])
+write(join(own, 'Dockerfile'), 'FROM one:1\nCOPY app.yaml /\n')
+const withOwn = { ...apps, own: { folder: own, images: { 'ana/own': own } } }
+
+step("a build takes a pod's image as its base, and fetches nothing", async () => {
+  await lab.rewrite({ apps: withOwn })
+  await lab.succeed('up', '--yes', '--app', 'own')
+  expect(hub.listSentLayers()).toEqual([])
+  expect(changedIds(await lab.succeed('up'))).toEqual([])
+})
+
+step("with the cache's host off, public images come from their registry, and the user's own do not", async () => {
+  const [{ layers: fetched }] = [hub.push('ana/two:latest'), hub.push('ana/own:1')]
+  await lab.killHost('nfs')
+  hub.requests.length = 0
+  await lab.on('worker1', 'crictl pull ana/two')
+  await expect(lab.on('worker1', 'crictl pull ana/own:1')).rejects.toThrow('loaded or built')
+  expect(hub.listSentLayers()).toEqual([fetched[1]])
+  hub.moveTag('ana/two:latest', pushed[1]?.digest ?? '')
+  await lab.down()
+  await lab.rewrite({ hosts: oneHost })
+})
+
+step(
+  'after down, a second lab fetches no layer',
+  async () => {
+    hub.requests.length = 0
+    await lab.succeed('up', '--yes')
+    expect([await countReady(), hub.requests.filter(request => !request.startsWith('HEAD '))]).toEqual([1, []])
+    await lab.down()
+  },
+  firstUp,
+)
+
+async function mirror(prefix: readonly string[], flag: string): Promise<void> {
+  const command = [...prefix, ...commandLine('mirror'), '--inventory', lab.inventory, flag, at('class.tar')]
+  const options = { cwd: project, env: { ...process.env, ...lab.env }, onOutput: (chunk: Buffer) => say(String(chunk)) }
+  const { exit, stderr } = await runForText('env', command, options)
+  expect(exit, stderr).toBe(0)
+}
+
+step(
+  'with a class archive, the app works without a network',
+  async () => {
+    // The export may have to build parts. It has this machine's resolver for that, and asks no registry.
+    await mirror([...withCache, 'env', 'ANDAMIO_NO_REGISTRY_CHECK=1'], '--export')
+    rmSync(at('cache'), { recursive: true })
+    mkdirSync(at('cache'))
+    names.clear()
+    stopHub()
+    await mirror(within, '--import')
+    const { stderr } = await lab.succeed('up', '--yes', '--strict')
+    expect(stderr).not.toContain('cannot be pulled')
+    expect(await countReady()).toBe(1)
   },
   firstUp,
 )
@@ -119,67 +186,22 @@ const failures: readonly (readonly [name: string, image: string, advice: string,
 ]
 
 async function expectCausesNamed(what: string, others: object): Promise<void> {
-  await lab.extend({ apps: { ...others, broken: at('apps', 'broken') } })
+  await lab.rewrite({ hosts: oneHost, apps: { ...others, broken: at('apps', 'broken') } })
   for (const [name, image, advice, arrange] of failures) {
+    await startHub()
     writeApp('broken', 'Deployment', [image])
     arrange()
     const { end, seconds } = await lab.up('--app', 'broken')
     expect.soft(JSON.stringify(end?.failure), `${name} ${what}`).toContain(advice)
     figure(`${name} ${what}, until up has ended`, seconds, { atMost: 30 }, 's')
-    await lab.kubectl('delete deployment broken --cascade=foreground')
-    await startHub()
+    await lab.kubectl('delete deployment broken --cascade=foreground --ignore-not-found')
   }
 }
 
 step('a failed pull names its cause', () => expectCausesNamed('without a built image', apps))
 
-step('also beside a built image, whose base image is not fetched again', async () => {
-  const own = writeApp('own', 'Deployment', ['ana/own:1'])
-  write(join(own, 'Dockerfile'), 'FROM one:1\nCOPY app.yaml /\n')
-  const both = { ...apps, own: { folder: own, images: { 'ana/own': own } } }
-  await lab.extend({ apps: both })
-  hub.requests.length = 0
+step('beside a built image too', async () => {
+  await lab.rewrite({ hosts: oneHost, apps: withOwn })
   await lab.succeed('up', '--yes', '--app', 'own')
-  expect(hub.listSentLayers()).toEqual([])
-  expect(changedIds(await lab.succeed('up'))).toEqual([])
-  await expectCausesNamed('with a built image', both)
+  await expectCausesNamed('with a built image', withOwn)
 })
-
-step("with the cache's host off, public images come from their registry, and the user's own do not", async () => {
-  const [{ layers: fetched }] = [hub.push('ana/two:latest'), hub.push('ana/own:1')]
-  await lab.killHost('nfs')
-  hub.requests.length = 0
-  await lab.on('worker1', 'crictl pull ana/two')
-  await expect(lab.on('worker1', 'crictl pull ana/own:1')).rejects.toThrow('loaded or built')
-  expect(hub.listSentLayers()).toEqual([fetched[1]])
-})
-
-step(
-  'after down, a second lab fetches no layer',
-  async () => {
-    await lab.down()
-    await lab.rewrite({ hosts: oneHost })
-    hub.moveTag('ana/two:latest', pushed[1]?.digest ?? '')
-    hub.requests.length = 0
-    await lab.succeed('up', '--yes')
-    expect([await countReady(), hub.requests.filter(request => !request.startsWith('HEAD '))]).toEqual([1, []])
-    await lab.down()
-  },
-  firstUp,
-)
-
-step(
-  'with a class archive, the app works without a network',
-  async () => {
-    await lab.succeed('mirror', '--export', at('class.tar'))
-    rmSync(at('cache'), { recursive: true })
-    mkdirSync(at('cache'))
-    names.clear()
-    stopHub()
-    await lab.succeed('mirror', '--import', at('class.tar'))
-    const { stderr } = await lab.succeed('up', '--yes', '--strict')
-    expect(stderr).not.toContain('cannot be pulled')
-    expect(await countReady()).toBe(1)
-  },
-  firstUp,
-)
