@@ -111,10 +111,10 @@ step(
   'three workers run three public images, whose layers are fetched once',
   async () => {
     await lab.converge('the first lab')
-    expect([await countReady(), hub.listSentLayers(), hub.pullsLeft]).toEqual([3, layers, 97])
+    expect.soft([await countReady(), hub.listSentLayers(), hub.pullsLeft]).toEqual([3, layers, 97])
     hub.requests.length = 0
     say(`up with nothing to do: ${(await lab.succeed('up')).seconds.toFixed(1)} s`)
-    expect(hub.requests, 'its requests').toEqual([])
+    expect.soft(hub.requests, 'its requests').toEqual([])
   },
   firstUp,
 )
@@ -126,8 +126,8 @@ const withOwn = { ...apps, own: { folder: own, images: { 'ana/own': own } } }
 step("a build takes a pod's image as its base, and fetches nothing", async () => {
   await lab.rewrite({ apps: withOwn })
   await lab.succeed('up', '--yes', '--app', 'own')
-  expect(hub.listSentLayers()).toEqual([])
-  expect(changedIds(await lab.succeed('up'))).toEqual([])
+  expect.soft(hub.listSentLayers()).toEqual([])
+  expect.soft(changedIds(await lab.succeed('up'))).toEqual([])
 })
 
 step("with the cache's host off, public images come from their registry, and the user's own do not", async () => {
@@ -135,8 +135,8 @@ step("with the cache's host off, public images come from their registry, and the
   await lab.killHost('nfs')
   hub.requests.length = 0
   await lab.on('worker1', 'crictl pull ana/two')
-  await expect(lab.on('worker1', 'crictl pull ana/own:1')).rejects.toThrow('loaded or built')
-  expect(hub.listSentLayers()).toEqual([fetched[1]])
+  await expect.soft(lab.on('worker1', 'crictl pull ana/own:1')).rejects.toThrow('loaded or built')
+  expect.soft(hub.listSentLayers()).toEqual([fetched[1]])
   hub.moveTag('ana/two:latest', pushed[1]?.digest ?? '')
   await lab.down()
   await lab.rewrite({ hosts: oneHost })
@@ -147,7 +147,7 @@ step(
   async () => {
     hub.requests.length = 0
     await lab.succeed('up', '--yes')
-    expect([await countReady(), hub.requests.filter(request => !request.startsWith('HEAD '))]).toEqual([1, []])
+    expect.soft([await countReady(), hub.requests.filter(request => !request.startsWith('HEAD '))]).toEqual([1, []])
     await lab.down()
   },
   firstUp,
@@ -171,8 +171,8 @@ step(
     stopHub()
     await mirror(within, '--import')
     const { stderr } = await lab.succeed('up', '--yes', '--strict')
-    expect(stderr).not.toContain('cannot be pulled')
-    expect(await countReady()).toBe(1)
+    expect.soft(stderr).not.toContain('cannot be pulled')
+    expect.soft(await countReady()).toBe(1)
   },
   firstUp,
 )
