@@ -31,7 +31,6 @@ import { type Source, sourceFact } from '../../kube/source.ts'
 import { type AnySystem, systemsFact } from '../../kube/systems/system.ts'
 import { versions } from '../../kube/versions.ts'
 import { cachePublicImages } from '../../lab/steps/sources/public-images.ts'
-import { buildMirror } from '../../mirror/build-mirror.ts'
 import { containerdPrograms, crictlProgram } from '../../mirror/go-modules.ts'
 import { registryProgram } from '../../mirror/image-programs.ts'
 import { folderOf } from '../../mirror/step-key.ts'
@@ -49,7 +48,6 @@ const [hubHost, hubAddress, address] = ['registry-1.docker.io', '10.0.0.2', '10.
 const store = '/var/lib/docker-registry'
 
 const steps = [containerdPrograms, crictlProgram, registryProgram]
-await buildMirror({ cacheFolder: cacheFolder(), signal: new AbortController().signal, emit: () => undefined }, steps)
 const programs = await Promise.all(steps.map(step => folderOf(cacheFolder(), step)))
 const PATH = [folder, ...programs, process.env.PATH].join(':')
 const authority = await createCaCertificate('stand-in for Docker Hub', 2)
