@@ -23,6 +23,7 @@ import type { AppSystem } from '../../kube/systems/app-ports.ts'
 import { type Credentials, credentialsFact } from '../../kube/systems/credentials.ts'
 import { imagesOfSystem } from '../../kube/systems/images.ts'
 import { type AnySystem, dataName, ownFolder, selectedApp, systemsOf, type Use } from '../../kube/systems/system.ts'
+import { localHostsFact } from '../containerd/drop-ins.ts'
 import { platformOf, referenceOf } from '../images/role.ts'
 import { mountOptionsOf } from '../nfs-client/role.ts'
 import { nfsServer } from '../nfs-server/role.ts'
@@ -37,9 +38,6 @@ export const writesFact = defineFact<boolean>('writes')
 
 /** True if only the health of the resources is probed, for which the tags of images do not matter. */
 export const healthOnlyFact = defineFact<boolean>('health only')
-
-/** The roles flannel and addons apply these. */
-const foldersOfOtherRoles = ['flannel', 'slow-hosts']
 
 export const manifests = defineRole({
   name: 'manifests',
@@ -70,6 +68,8 @@ export const manifests = defineRole({
     )
     const owner = (folder: string): string => ownerOf(view.lab.name, folder)
     const selected = catalog.bundles.filter(({ system }) => system === only).map(({ name }) => owner(name))
+    // The roles flannel and addons apply these. A backup may bring slow-hosts to other hosts, which prune it.
+    const foldersOfOtherRoles = view.lab.fact(localHostsFact).value ? ['flannel', 'slow-hosts'] : ['flannel']
     const prune: PruneOptions = {
       includes: label =>
         !foldersOfOtherRoles.map(owner).includes(label) && (only === undefined || selected.includes(label)),

@@ -3,6 +3,9 @@ import { afterAll, beforeAll, expect } from 'vitest'
 import { type AnyObject, refOf } from '../../kube/api/objects.ts'
 import { deployment, objectOf, withMetadata } from '../../kube/manifest/testing/objects.ts'
 import { probeTimeouts } from '../../roles/addons/role.ts'
+import { localHostsFact } from '../../roles/containerd/drop-ins.ts'
+import { manifests } from '../../roles/manifests/role.ts'
+import { resourcesOf } from '../../roles/testing/role-fixture.ts'
 import { begin, end, list, play, session, write } from '../support/api/stage.ts'
 import { step } from '../support/step.ts'
 
@@ -48,8 +51,8 @@ step('the policy is applied once, beside an older pod', async () => {
   const namespace = objectOf('v1', 'Namespace', 'default')
   await expect.poll(() => session.reader.get(refOf(namespace)), patient).toBeDefined()
   await apply(old)
-  expect(await play(probeTimeouts('lab'))).toHaveLength(2)
-  expect(await play(probeTimeouts('lab'))).toEqual([])
+  expect(await play(probeTimeouts('demo'))).toHaveLength(2)
+  expect(await play(probeTimeouts('demo'))).toEqual([])
   await expect.poll(async () => timeoutsOf(await session.reader.dryRun(fresh)), patient).toEqual(raised)
 })
 
@@ -73,4 +76,13 @@ step('an edit of a label replaces neither pod', async () => {
 step('a mirror pod shows the timeouts of its file', async () => {
   const mirror = podOf('static', { annotations: { 'kubernetes.io/config.mirror': 'hash' } }, 'cp')
   expect(timeoutsOf(await session.reader.dryRun(mirror))).toEqual(written)
+})
+
+step('other hosts prune the policy that a backup has brought', async () => {
+  function prune(isLocal: boolean): Promise<readonly string[]> {
+    const resources = resourcesOf(manifests, { host: 'cluster', facts: { [localHostsFact]: isLocal } })
+    return play(resources.filter(({ kind }) => kind === 'manifests-pruned'))
+  }
+  expect(await prune(true)).toEqual([])
+  expect(await prune(false)).toEqual(Array(2).fill(expect.stringContaining('probe-timeouts')))
 })
