@@ -2,8 +2,9 @@
  * Twenty mistakes from public reports end in `Failed`, and twenty apps that work never do. Each set is deployed by one
  * `up`. One app builds the image, so the others have no Dockerfile that a plan could read.
  */
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect } from 'vitest'
+import { beforeEach, describe, expect } from 'vitest'
 import type { Failure } from '../../engine/report/events.ts'
 import { styleOf } from '../../engine/report/layout.ts'
 import { failureBlock } from '../../engine/report/run-summary.ts'
@@ -22,8 +23,12 @@ const lab = useNewLab({ name: 'trials', inventory: { hosts: { ...smallHosts, wor
 
 type Apps = Readonly<Record<string, TrialApp>>
 
-/** The app `plain` stays beside all others. `reference` is that of its build. */
-async function writeApps(apps: Apps, reference = image, readySeconds = 600): Promise<void> {
+/** Has the reference of the built image, also while a kept lab is stopped. */
+const referenceFile = join(lab.folder, 'image')
+
+/** The app `plain` builds the image, and stays beside all others. */
+async function writeApps(apps: Apps, readySeconds = 600): Promise<void> {
+  const reference = existsSync(referenceFile) ? readFileSync(referenceFile, 'utf8') : image
   const entries = Object.entries({ plain, ...apps }).map(([name, { objects, images, test }]) => {
     const manifests = join(lab.folder, 'apps', name, 'all.yaml')
     write(manifests, images ? textOf(objects) : textOf(objects).replaceAll(`"${image}"`, `"${reference}"`))
@@ -35,7 +40,6 @@ async function writeApps(apps: Apps, reference = image, readySeconds = 600): Pro
 const read = async (namespace: string, objects: string, path: string): Promise<string> =>
   (await lab.kubectl(`-n ${namespace} get ${objects} -o 'jsonpath=${path}'`)).trim()
 
-const readReference = () => read('plain', 'deployment/web', '{..containers[0].image}')
 const countRestarts = async (app: string, pods: string) => Number(await read(app, pods, '{..restartCount}'))
 
 async function run(command: string, ...args: readonly string[]): Promise<PlaybookResult> {
@@ -70,6 +74,7 @@ step(
   async () => {
     await writeApps({})
     await lab.succeed('up', '--yes')
+    write(referenceFile, await read('plain', 'deployment/web', '{..containers[0].image}'))
   },
   firstUp,
 )
@@ -78,7 +83,7 @@ describe('mistakes', () => {
   const names = Object.keys(mistakes)
 
   step('with a test, each fails with its cause', async () => {
-    await writeApps(mistakes, await readReference(), 240)
+    await writeApps(mistakes, 240)
     const up = await run('up', '--yes')
     const failed = names.filter(app => listApps(up, 'fails').includes(app))
     const explained = Object.entries(mistakes).filter(([app, { source, cause, named }]) => {
@@ -97,7 +102,7 @@ describe('mistakes', () => {
 describe('mistakes without a test', () => {
   step('each fails, or ends with what was not tried', async () => {
     const untested = Object.entries(mistakes).map(([app, { objects }]) => [app, { objects }] as const)
-    await writeApps(Object.fromEntries(untested), await readReference(), 40)
+    await writeApps(Object.fromEntries(untested), 40)
     const failed = listApps(await run('up', '--yes'), 'fails')
     const honest = [...failed]
     for (const app of Object.keys(mistakes).filter(app => !failed.includes(app)))
@@ -111,6 +116,9 @@ describe('working apps', () => {
   const names = Object.keys(working)
   const archive = join(lab.folder, 'backup.age')
 
+  const writeWorking = () => writeApps(working, 300)
+  beforeEach(writeWorking)
+
   async function expectAllToWork(title: string, command: string, ...args: readonly string[]): Promise<PlaybookResult> {
     const result = await run(command, ...args)
     const waits = result.events.filter(event => event.type === 'wait')
@@ -123,7 +131,7 @@ describe('working apps', () => {
   step('up, while the database is under load', async () => {
     await writeApps({ database })
     await lab.succeed('up', '--yes')
-    await writeApps(working, await readReference(), 300)
+    await writeWorking()
     await expectAllToWork('up', 'up', '--yes')
 
     const node = await read('database', 'pod/db-0', '{.spec.nodeName}')
