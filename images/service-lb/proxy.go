@@ -31,6 +31,9 @@ func listen(address string, r route) (io.Closer, error) {
 		return nil, err
 	}
 	config := net.ListenConfig{Control: func(_, _ string, socket syscall.RawConn) error {
+		if filter == nil {
+			return nil
+		}
 		var attachErr error
 		controlErr := socket.Control(func(fd uintptr) { attachErr = syscall.AttachLsf(int(fd), filter) })
 		return errors.Join(controlErr, attachErr)
@@ -57,13 +60,14 @@ func listen(address string, r route) (io.Closer, error) {
 }
 
 // sourceFilter is a socket filter that drops the packets of other sources, so that they cannot even connect.
+// It is nil without ranges.
 func sourceFilter(ranges string) ([]syscall.SockFilter, error) {
 	// SKF_NET_OFF of linux/filter.h, and the source's offset in an IPv4 header.
 	const sourceAddress = 1<<32 - 0x100000 + 12
 	drop := syscall.SockFilter{Code: syscall.BPF_RET}
 	accept := syscall.SockFilter{Code: syscall.BPF_RET, K: 1<<32 - 1}
 	if ranges == "" {
-		return []syscall.SockFilter{accept}, nil
+		return nil, nil
 	}
 	var filter []syscall.SockFilter
 	for text := range strings.SplitSeq(ranges, ",") {

@@ -98,4 +98,5 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-              add: [NET_BIND_SERVICE]
+              # Recent kernels demand NET_ADMIN for the filter of a TCP socket, which enforces source ranges.
+              add: [NET_BIND_SERVICE, NET_ADMIN]
