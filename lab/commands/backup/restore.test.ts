@@ -7,7 +7,9 @@ import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
 import { type Contents, writeBackup } from '../../../kube/backup/archive.ts'
 import { createKey, readKey } from '../../../kube/backup/key.ts'
 import { writeLoaded } from '../../../kube/images/loaded.ts'
+import { currentVersions } from '../../../kube/lab-versions.ts'
 import { versions } from '../../../kube/versions.ts'
+import { partsFile, thisRelease } from '../../../mirror/lab-parts.ts'
 import { runInProcess } from '../../testing/in-process.ts'
 import { writeUniqueInventory } from '../../testing/own-inventory.ts'
 import { recordBackup } from './history.ts'
@@ -37,6 +39,16 @@ async function write(differing: Partial<Contents> = {}): Promise<void> {
   })
 }
 
+/** A lab of this release with one host. Returns its state folder. */
+async function writeStoppedLab(host: string): Promise<string> {
+  const state = at(`state/andamio/${lab.lab}`)
+  await mkdir(join(state, 'hosts', host), { recursive: true })
+  await writeFile(join(state, 'hosts', host, 'disk.img'), '')
+  const software = { versions: currentVersions, createdWith: currentVersions, images: {}, officialImages: {} }
+  await writeFile(partsFile(state), JSON.stringify({ ...software, release: thisRelease, source: 'mirror', parts: {} }))
+  return state
+}
+
 const run = (playbook: string, ...args: string[]) =>
   runInProcess(playbook, ['--inventory', lab.file, ...args], {
     XDG_STATE_HOME: at('state'),
@@ -59,6 +71,13 @@ it('--check lists the hosts to create and the data to restore, and writes nothin
   expect(stdout).toMatch(/would change +nfs +backup: restore \/mnt\/nfs-share/)
   expect(exit).toBe(2)
   expect(existsSync(at(`state/andamio/${lab.lab}`))).toBe(false)
+})
+
+it('a backup of an earlier minor fits a new lab without a pin', async () => {
+  await write({ kubernetesVersion: '1.36.8' })
+  const { exit, stdout } = await run('restore', at('backup'), '--check')
+  expect(stdout).toMatch(/would change +cp +backup: restore etcd/)
+  expect(exit).toBe(2)
 })
 
 it('refuses a missing and a truncated file', async () => {
@@ -117,9 +136,7 @@ it('restores loaded images, and names one that it replaces', async () => {
     time: new Date().toISOString(),
   }
   await write({ loadedImages: [image] })
-  const state = at(`state/andamio/${lab.lab}`)
-  await mkdir(join(state, 'hosts/nfs'), { recursive: true })
-  await writeFile(join(state, 'hosts/nfs/disk.img'), '')
+  const state = await writeStoppedLab('nfs')
   await writeLoaded(state, { images: [{ ...image, digest: sha256('new') }], obsolete: [] })
   const { stdout } = await run('restore', at('backup'), '--check')
   expect(stdout).toMatch(/would change +nfs +backup: restore loaded images/)
@@ -142,10 +159,7 @@ it.each([
   ['protect: false', false],
 ])('a lab that is stored as protected, with "%s" in its inventory, refuses: %s', async (line, isRefused) => {
   await write()
-  const host = at(`state/andamio/${lab.lab}/hosts/worker1`)
-  await mkdir(host, { recursive: true })
-  await writeFile(join(host, 'disk.img'), '')
-  await writeFile(at(`state/andamio/${lab.lab}/protected`), '')
+  await writeFile(join(await writeStoppedLab('worker1'), 'protected'), '')
   await appendFile(lab.file, `\n${line}\n`)
   const { stdout } = await run('restore', at('backup'), '--check')
   expect(stdout).toContain('all later changes')

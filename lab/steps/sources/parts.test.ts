@@ -401,6 +401,23 @@ describe('a new lab', () => {
   })
 
   test.each([
+    ['', []],
+    [', for a backup of that release', [stepOf(run => keepVersionOfBackup(run, '1.36.8'))]],
+  ])('with an archive of 0.10.0, builds nothing and gets its versions%s', async (_, before) => {
+    const [teacher, archive] = [join(folder, 'teacher'), join(folder, 'class.tar')]
+    const versions = { kubernetes: '1.36.8', containerd: '2.3.7', cniPlugins: '1.9.1', flannel: '0.28.10' }
+    const steps = releasedSteps.filter(({ name }) => name in released.parts)
+    writeReleasedCache(fixedKernel, teacher)
+    await writeArchive(archive, { steps, versions, addImages: async () => [] }, buildOptions(teacher))
+    const relabel = `sed -i 's/"release": "[^"]*"/"release": "0.10.0"/' mirror.json`
+    execFileSync('sh', ['-ec', `tar -xf class.tar; ${relabel}; tar -cf class.tar mirror.json *.gz`], { cwd: folder })
+    const lab = { ...labWith(), mirror: { archive, sha256: await hashOfFile(archive, 'sha256', 'hex') } }
+    expect(await up({ ...isNew, lab, before })).toMatchObject({ exit: 0, kubelet: '1.36.8-*' })
+    expect(record()?.versions).toEqual(versions)
+    expect(Object.values(released.parts)).toEqual(expect.arrayContaining(Object.values(record()?.parts ?? {})))
+  })
+
+  test.each([
     ['no versions, as up to 0.6.0', undefined, '0.6.0', '1.36.3-*'],
     ['the versions of an earlier release', { ...currentVersions, kubernetes: '1.36.1' }, '0.0.1', '1.36.1-*'],
     ['those of a later release', currentVersions, '99.0.0', undefined],
