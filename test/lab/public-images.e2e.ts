@@ -83,9 +83,9 @@ function writeApp(name: string, kind: string, images: readonly string[]): string
   return at('apps', name)
 }
 
-const pushed = ['library/one:1', 'ana/two:latest', 'ana/three:1'].map(name => hub.push(name))
+const pushed = ['library/redis:8', 'ana/two:latest', 'ana/three:1'].map(name => hub.push(name))
 const layers = [...new Set(pushed.flatMap(({ layers }) => layers))].sort()
-const apps = { shop: writeApp('shop', 'DaemonSet', ['one:1', 'ana/two', `ana/three@${pushed[2]?.digest}`]) }
+const apps = { shop: writeApp('shop', 'DaemonSet', ['redis:8', 'ana/two', `ana/three@${pushed[2]?.digest}`]) }
 const worker = { ...smallHosts.worker1, memory: '1G' }
 const lab = useNewLab({
   name: 'public',
@@ -120,7 +120,7 @@ step(
 )
 
 const own = writeApp('own', 'Deployment', ['ana/own:1'])
-write(join(own, 'Dockerfile'), 'FROM one:1\nCOPY app.yaml /\n')
+write(join(own, 'Dockerfile'), 'FROM redis:8\nCOPY app.yaml /\n')
 const withOwn = { ...apps, own: { folder: own, images: { 'ana/own': own } } }
 
 step("a build takes a pod's image as its base, and fetches nothing", async () => {
