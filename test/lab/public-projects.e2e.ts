@@ -6,7 +6,7 @@
 import assert from 'node:assert'
 import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
-import { expect } from 'vitest'
+import { afterAll, expect } from 'vitest'
 import { parse, stringify } from 'yaml'
 import { sh } from '../../engine/shell/sh.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
@@ -29,6 +29,9 @@ const andamio = [...user.within, 'sh', '-c', 'PATH=$HOME/bin:$PATH; exec node pl
 
 const start = (command: string, ...args: readonly string[]) =>
   startCommand(command, [...andamio, command, '--json', '-i', inventory, ...args])
+
+// A kept lab must not run on.
+afterAll(() => process.env.KEEP_LAB && start('stop').done, 120_000)
 
 /** By the owners of their repositories. `client` is the address that the project's client/client.py calls. */
 const apps: Readonly<Record<string, { readonly service: string; readonly says: string; readonly client?: string }>> = {
@@ -81,11 +84,11 @@ step('init writes their entries, and the plan names a way into each', async () =
     entries[owner.toLowerCase()] = { namespace: owner.toLowerCase(), ...entry, test: [test] }
     lab = rest
   }
-  // The five apps request more than the host of one.
-  const hosts = { cp: { groups: ['control-plane', 'workers', 'storage', 'registry'], memory: '5G', cpus: 4 } }
+  // The five apps request more CPUs than the host of one has.
+  const hosts = { cp: { groups: ['control-plane', 'workers', 'storage', 'registry'], memory: '4G', cpus: 4 } }
   writeFileSync(inventory, stringify({ ...lab, lab: 'projects', hosts, apps: entries }))
   const plan = await start('up', '--check', '--strict').done
-  expect(plan.exit).toBe(2)
+  expect([plan.exit, plan.stderr]).toEqual([2, expect.not.stringContaining('BLOCKED')])
   for (const owner of Object.keys(apps))
     forwards.set(owner, /\d+:\S+\/\S+:\d+/.exec(rowOf(plan, owner.toLowerCase()))?.[0] ?? assert.fail(owner))
 })
