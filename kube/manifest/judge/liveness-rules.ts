@@ -5,6 +5,7 @@ import { isServing } from '../service-ports.ts'
 import { lastTransitionOf, secondsOf, timeOf, warningsOf } from './pod-failures/evidence.ts'
 import type { UnlocatedProblem } from './problem.ts'
 import type { LabSnapshot } from './snapshot.ts'
+import { mayPass } from './timing.ts'
 
 /** The time that the kubelet needs to report a probe, or to stop a container. */
 const slackSeconds = 3
@@ -43,7 +44,8 @@ function listUnproven(pod: Pod, now: number) {
 }
 
 /** One restart may be a slow start. While a run waits, a container is pending until its probe has run, and while it fails. */
-export function examineLiveness(pod: Pod, { warnings, now, history }: LabSnapshot): UnlocatedProblem | undefined {
+export function examineLiveness(pod: Pod, snapshot: LabSnapshot): UnlocatedProblem | undefined {
+  const { warnings, now, history } = snapshot
   const isWaiting = history !== undefined
   const failures = warningsOf(pod, warnings).filter(({ message }) => message?.startsWith('Liveness probe failed'))
   const next = "Correct the probe's port and path, or allow the program more time with a `startupProbe`."
@@ -52,24 +54,26 @@ export function examineLiveness(pod: Pod, { warnings, now, history }: LabSnapsho
     const last = own.at(-1)
     const { startedAt, finishedAt, exitCode = 1, reason } = status.lastState?.terminated ?? {}
     const wasStopped = [0, 137, 143].includes(exitCode) && reason !== 'OOMKilled'
-    const wasShort = secondsOf(finishedAt) - secondsOf(startedAt) <= shortRun
+    const lastRun = secondsOf(finishedAt) - secondsOf(startedAt)
     const count = own.reduce((sum, { count = 1 }) => sum + count, 0)
     // `restartCount` also has the restarts of the node, as by `stop` and `restore`.
     const isRepeated = status.restartCount > 1 && count >= Math.min(2 * probe.failureThreshold, maxReportedFailures)
     const awaitsProbe = isWaiting && age < firstProbe && firstProbe <= longestDelaySeconds
-    const hasNotFailedSince = last !== undefined && timeOf(last) < now - age && count < maxReportedFailures
-    const mayHaveRecovered = hasNotFailedSince && (age >= firstProbe || awaitsProbe)
-    if (last && wasStopped && wasShort && isRepeated && !mayHaveRecovered)
+    // The kubelet sends no probe to a container that it is stopping.
+    const pause = count >= probe.failureThreshold ? probe.stopSeconds : 0
+    const isFailing = last !== undefined && now - timeOf(last) <= probe.interval + slackSeconds + pause
+    const hasNotFailedSince = last !== undefined && (timeOf(last) < now - age || !isFailing)
+    const seemsToPass = hasNotFailedSince && count < maxReportedFailures && (age >= firstProbe || awaitsProbe)
+    // This needs no events: a probe that still failed would have ended this run as it has the last.
+    const hasOutlived = now - secondsOf(status.state?.running?.startedAt) > lastRun + probe.interval + slackSeconds
+    if (last && wasStopped && lastRun <= shortRun && isRepeated && !seemsToPass && !hasOutlived)
       return {
         message: 'keeps being restarted',
         pod,
         cause: `pod ${pod.metadata.name}: container ${status.name} is restarted by its probe: ${last.message?.trim()}`,
         next,
-        isPending: false,
+        isPending: mayPass(snapshot, [pod], { seconds: slackSeconds, isCurable: true, attemptedAt: timeOf(last) }),
       }
-    // The kubelet sends no probe to a container that it is stopping.
-    const pause = count >= probe.failureThreshold ? probe.stopSeconds : 0
-    const isFailing = last !== undefined && now - timeOf(last) <= probe.interval + slackSeconds + pause
     if (awaitsProbe || (isWaiting && isFailing))
       return {
         message: 'has yet to pass its liveness probe',

@@ -37,6 +37,7 @@ const ingressTo = (name: string, number = 80) =>
   })
 const withDb = [client('web', 'db'), db, service('db')]
 const withLiveness = { livenessProbe: { httpGet: { path: '/healthz', port: 80 } } }
+const slowLiveness = { livenessProbe: { ...withLiveness.livenessProbe, initialDelaySeconds: 10, timeoutSeconds: 10 } }
 /** Its program ignores SIGTERM, so each run lasts longer than a minute. */
 const stopped = (restartCount: number, startedAt = 920): Scene => ({
   objects: [web],
@@ -242,6 +243,10 @@ test.each<[string, Scene]>([
   ['one restart by a liveness probe', stopped(1)],
   ['one restart by a liveness probe after two of its node', { ...stopped(3), warnings: liveness(955, 3) }],
   ['a liveness probe that has passed since its restarts', { ...stopped(2), now: 1005 }],
+  [
+    'a liveness probe that has passed after one more failure',
+    { ...stopped(2), warnings: liveness(1000, 7), now: 1055 },
+  ],
   ['a Job whose init container runs', { objects: [job('web')], pods: { web: initializing() } }],
   ['a liveness probe that has ended a long run', stopped(2, 100)],
   ['a standby', withStandby],
@@ -325,7 +330,8 @@ describe('a run waits', () => {
     const last = watch(scenes, run).find(snapshot => judge(snapshot).state !== 'starting')
     return last ? `${judge(last).state} after ${last.now - 100}` : 'starting'
   }
-  const stateOf = (scene: Scene) => watch([scene]).map(snapshot => judge(snapshot).state)[0]
+  const stateOf = (scene: Scene, run?: Partial<History>) =>
+    watch([scene], run).map(snapshot => judge(snapshot).state)[0]
   const serving = (sockets: Partial<Listeners>, container = {}): Scene => ({
     objects: [web, exposed],
     pods: { web: podOf('web', running(1), container) },
@@ -414,11 +420,20 @@ describe('a run waits', () => {
     expect(judge(snapshotOf(scene)).state).toBe('fails')
   })
 
+  // As on a lab after `stop`: the pod also has the events of its first start, and its runs have lasted 40 s.
+  test('until a container has outlived the runs that its probe has ended, however many failures are recorded', () => {
+    const status = { ...crashed({ exitCode: 0, startedAt: at(50), finishedAt: at(90) }, 100), restartCount: 4 }
+    const scene = { objects: [web], pods: { web: podOf('web', status, slowLiveness) }, warnings: liveness(90, 12) }
+    expect(decide(() => scene)).toBe('works after 80')
+    const unhurried = { ...stopped(4), warnings: liveness(955, 12) }
+    expect([1005, 1070].map(now => stateOf({ ...unhurried, now }))).toEqual(['starting', 'works'])
+  })
+
   test('before it blames a restarted container: for its next probe, and while its database may start', () => {
     expect(stateOf(stopped(2))).toBe('starting')
     const failingAgain: Scene = { ...stopped(2), objects: withDb, warnings: liveness(1000, 7), now: 1005 }
     const states = [running(1, false), running(1)].map(status =>
-      stateOf({ ...failingAgain, pods: { ...failingAgain.pods, db: podOf('db', status) } }),
+      stateOf({ ...failingAgain, pods: { ...failingAgain.pods, db: podOf('db', status) } }, { began: 900 }),
     )
     expect(states).toEqual(['starting', 'fails'])
   })
