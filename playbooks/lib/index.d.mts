@@ -1169,7 +1169,7 @@ declare function createStages({ job, ownRoles, deployment, mayOverlap }: StageCo
   askToAdopt: () => readonly Step[];
   /** Pushes an app's images to the registry that its `publish` names. Under `--watch`, each saved file would become public. */
   publishImages: () => readonly Step[];
-  /** Lets the nodes find loaded and built images under the names that manifests use. */
+  /** Lets the nodes find loaded and built images under the names that manifests use, and caches public ones. */
   nameImages: () => readonly Step[];
   /** Drains and removes the hosts that have left the inventory. Their pods use the export until `restrictExport`. */
   retireHosts: (restrictExport: Step) => readonly Step[];
