@@ -7,13 +7,16 @@ import { sh } from '../../engine/shell/sh.ts'
 import { etcdctlScript } from '../../kube/control-plane/etcd.ts'
 import { encryptionFlag, nodePaths } from '../../kube/kubeadm/config.ts'
 import { encryptionConfig } from '../../kube/kubeadm/encryption-config.ts'
-import { images, versions } from '../../kube/versions.ts'
+import { etcdImage, images, kubernetesMinors, versions } from '../../kube/versions.ts'
 import type { NativeHost } from './native-host.ts'
 import { findPrograms } from './real-control-plane.ts'
 
+/** A backup is restored in the image of its own minor. Here, today's programs stand for all of them. */
+const etcdImages = Object.values(kubernetesMinors).map(({ etcd }) => etcdImage(etcd))
+
 const ctr = `#!/bin/sh
 case "$3 $4" in
-  'images list') echo ${images.etcd} ;;
+  'images list') printf '%s\\n' ${etcdImages.join(' ')} ;;
   'run --rm') shift 8; exec "$@" ;;
   'tasks list') if pidof -q etcd; then echo etcd; fi ;;
   'tasks delete') systemctl stop etcd ;;
