@@ -32,7 +32,8 @@ export const versions = {
   etcd: { version: '3.7.3', supportEnds: '2028-02-28', dateFrom: 'ships with Kubernetes 1.38' },
   coredns: { version: '1.15.0', supportEnds: '2028-02-28', dateFrom: 'ships with Kubernetes 1.38' },
   pause: { version: '3.10.2', supportEnds: '2028-02-28', dateFrom: 'ships with Kubernetes 1.38' },
-  traefik: { version: '3.8.3', reviewBy: '2027-04-30' },
+  // In 3.8, a Gateway's HTTP listener also takes the requests for an Ingress's host, and answers them with 404.
+  traefik: { version: '3.7.23', reviewBy: '2027-04-30' },
   /** conda-forge has no later one. A lab gets it while the makers' release cannot be downloaded. */
   fallbackTraefik: { version: '3.7.1', reviewBy: '2027-04-30' },
   gatewayApi: { version: '1.7.1', reviewBy: '2027-04-30' },
