@@ -7,7 +7,7 @@ import { sh } from '../../engine/shell/sh.ts'
 import { etcdctlScript } from '../../kube/control-plane/etcd.ts'
 import { encryptionFlag, nodePaths } from '../../kube/kubeadm/config.ts'
 import { encryptionConfig } from '../../kube/kubeadm/encryption-config.ts'
-import { etcdImage, images, kubernetesMinors, versions } from '../../kube/versions.ts'
+import { etcdImage, kubernetesImages, kubernetesMinors, versions } from '../../kube/versions.ts'
 import type { NativeHost } from './native-host.ts'
 import { findPrograms } from './real-control-plane.ts'
 
@@ -38,9 +38,9 @@ export function defineEtcdHost(cp: NativeHost, sshConfig: string) {
   const etcdctl = (args: string) => cp.sh(`${etcdctlScript}\netcdctl ${args}`)
   const revision = async () => Number(/"Revision" : (\d+)/.exec(await etcdctl('endpoint status -w fields'))?.[1])
 
-  const writeManifest = (keyFile: string) =>
+  const writeManifest = (keyFile: string, version: string = versions.kubernetes.version) =>
     cp.sh(sh`mkdir -p /etc/kubernetes/manifests
-echo ${`    - --${encryptionFlag}=${keyFile}\n    image: ${images.apiServer}`} >/etc/kubernetes/manifests/kube-apiserver.yaml`)
+echo ${`    - --${encryptionFlag}=${keyFile}\n    image: ${kubernetesImages(version).apiServer}`} >/etc/kubernetes/manifests/kube-apiserver.yaml`)
 
   async function startEtcd(): Promise<void> {
     await writeManifest(ourKeyFile)
