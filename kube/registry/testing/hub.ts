@@ -95,7 +95,8 @@ export class Hub {
     const layers = archives.map(archive => this.#add('layer', gzipSync(archive)))
     const platform = { os: 'linux', architecture }
     const rootfs = { type: 'layers', diff_ids: archives.map(archive => sha256(archive)) }
-    const config = this.#add('config', { ...platform, config: { Entrypoint: ['/program'] }, rootfs })
+    const history = archives.map(() => ({ created_by: 'COPY' }))
+    const config = this.#add('config', { ...platform, config: { Entrypoint: ['/program'] }, rootfs, history })
     const manifest = this.#add('manifest', { schemaVersion: 2, mediaType: mediaTypes.manifest, config, layers })
     return { entry: { ...manifest, platform }, layers }
   }
