@@ -36,7 +36,7 @@ export const versions = {
   traefik: { version: '3.7.23', reviewBy: '2027-04-30' },
   /** conda-forge has no later one. A lab gets it while the makers' release cannot be downloaded. */
   fallbackTraefik: { version: '3.7.1', reviewBy: '2027-04-30' },
-  gatewayApi: { version: '1.7.1', reviewBy: '2027-04-30' },
+  gatewayApi: { version: '1.5.1', reviewBy: '2027-04-30' },
   policyAgent: { version: '1.2.0', reviewBy: '2027-08-31' },
   crictl: { version: '1.38.0', supportEnds: '2028-02-28', dateFrom: 'follows Kubernetes 1.38' },
   metricsServer: { version: '0.9.2', reviewBy: '2027-08-31' },

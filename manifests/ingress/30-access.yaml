@@ -34,28 +34,14 @@ rules:
     resources: [namespaces]
     verbs: [get, list, watch]
   - apiGroups: [gateway.networking.k8s.io]
-    resources:
-      - gatewayclasses
-      - gateways
-      - listenersets
-      - httproutes
-      - grpcroutes
-      - tcproutes
-      - tlsroutes
-      - backendtlspolicies
-      - referencegrants
+    resources: [gatewayclasses, gateways, httproutes, grpcroutes, tlsroutes, backendtlspolicies, referencegrants]
     verbs: [get, list, watch]
-  - apiGroups: [certificates.k8s.io]
-    resources: [clustertrustbundles]
-    verbs: [list, watch]
   - apiGroups: [gateway.networking.k8s.io]
     resources:
       - gatewayclasses/status
       - gateways/status
-      - listenersets/status
       - httproutes/status
       - grpcroutes/status
-      - tcproutes/status
       - tlsroutes/status
       - backendtlspolicies/status
     verbs: [update]

@@ -15,7 +15,7 @@ import { cacheFolder } from '../../engine/state/folders.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { type AnyObject, refOf } from '../../kube/api/objects.ts'
-import { crdsFileIn, downloadCrds, gatewayApi, gatewayCrdsFact, readCrds } from '../../kube/manifest/gateway/crds.ts'
+import { crdsFileIn, downloadCrds, gatewayCrdsFact, readCrds } from '../../kube/manifest/gateway/crds.ts'
 import { labGatewayClass } from '../../kube/manifest/gateway/routes.ts'
 import { hasForeignCrds, readGatewayStatus } from '../../kube/manifest/gateway/status.ts'
 import {
@@ -336,10 +336,10 @@ test('CRDs that were installed by hand are not replaced', async () => {
 
 test('without the mirror, only the pinned CRDs are downloaded, and only once', async () => {
   vi.stubEnv('XDG_CACHE_HOME', writeFolder())
-  const bodies = ['<html>Sign in</html>', textOf(crds).replaceAll(gatewayApi.version, 'v1.4.0'), textOf(crds)]
+  const bodies = ['<html>Sign in</html>', textOf(crds).replaceAll('v1.5.1', 'v1.4.0'), textOf(crds)]
   const url = await serve((_, response) => response.end(bodies.shift()))
   while (bodies.length > 1)
-    await expect(downloadCrds(gatewayApi, url)).rejects.toMatchObject({ failure: { code: 'package-altered' } })
-  expect(await readCrds(await downloadCrds(gatewayApi, url))).toEqual(crds)
-  expect(await readCrds(await downloadCrds(gatewayApi, url))).toEqual(crds)
+    await expect(downloadCrds(url)).rejects.toMatchObject({ failure: { code: 'package-altered' } })
+  expect(await readCrds(await downloadCrds(url))).toEqual(crds)
+  expect(await readCrds(await downloadCrds(url))).toEqual(crds)
 })

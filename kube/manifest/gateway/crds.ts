@@ -13,23 +13,13 @@ import { downloadManifest, sha256Of } from '../read/download.ts'
 import { parseManifests } from '../read/parse.ts'
 import { cacheFile } from '../read/renderers.ts'
 
-/** The checksum is of the parsed CRDs, wherever they come from. */
-type Release = { readonly version: string; readonly sha256: string }
-
-/** The release that the lab's Traefik needs. Earlier versions of Traefik work with it too. */
-export const gatewayApi: Release = {
+/** The release that the lab's Traefik is built for. The checksum is of the parsed CRDs, wherever they come from. */
+export const gatewayApi = {
   version: `v${versions.gatewayApi.version}`,
-  sha256: '8e03379b22bbdecfe52d4e396bc40549a05acb9610650b17eb36fd3a4f65fcc0',
-}
-
-/** A lab that keeps Traefik 3.7 keeps this release, which has no TCPRoute. */
-export const gatewayApiOfTraefik37: Release = {
-  version: 'v1.5.1',
   sha256: '4f20b04194e455375360b799cfa91acc84457a6661df6c7bcbd528afeb486a09',
 }
 
-const urlOf = ({ version }: Release): string =>
-  `https://github.com/kubernetes-sigs/gateway-api/releases/download/${version}/standard-install.yaml`
+const releaseUrl = `https://github.com/kubernetes-sigs/gateway-api/releases/download/${gatewayApi.version}/standard-install.yaml`
 
 export const gatewayCrdsFact = defineFact<readonly AnyObject[]>('the CRDs of Gateway API')
 
@@ -41,7 +31,6 @@ const kinds = [
   { kind: 'HTTPRoute', plural: 'httproutes', versions: ['v1beta1', 'v1'] },
   { kind: 'ListenerSet', plural: 'listenersets', versions: ['v1'] },
   { kind: 'ReferenceGrant', plural: 'referencegrants', versions: ['v1beta1', 'v1'] },
-  { kind: 'TCPRoute', plural: 'tcproutes', versions: ['v1'] },
   { kind: 'TLSRoute', plural: 'tlsroutes', versions: ['v1'] },
 ]
 
@@ -52,8 +41,7 @@ const findCrd = (objects: readonly AnyObject[], plural: string): AnyObject | und
 export function declareCrds(fetched: Late<readonly AnyObject[]>): readonly Document[] {
   const file = `Gateway API ${gatewayApi.version}`
   const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } }
-  const available = kinds.filter(({ plural }) => !fetched.value || findCrd(fetched.value, plural))
-  return available.map(({ kind, plural, versions: served, scope = 'Namespaced' }) => ({
+  return kinds.map(({ kind, plural, versions: served, scope = 'Namespaced' }) => ({
     file,
     place: file,
     object: {
@@ -77,29 +65,24 @@ export const crdsFileIn = (folder: string): string => join(folder, 'crds.json')
  * Writes the CRDs of a release into a folder, or throws `package-altered`. Its admission policy is left out, because it
  * would forbid users to install other versions.
  */
-export async function saveCrds(
-  yaml: string,
-  origin: string,
-  folder: string,
-  release: Release = gatewayApi,
-): Promise<void> {
+export async function saveCrds(yaml: string, origin: string, folder: string): Promise<void> {
   const objects = parseManifests(yaml, origin).objects.map(({ object }) => object)
-  const json = JSON.stringify(kinds.flatMap(({ plural }) => findCrd(objects, plural) ?? []))
-  if (sha256Of(json) !== release.sha256)
+  const json = JSON.stringify(kinds.map(({ plural }) => findCrd(objects, plural)))
+  if (sha256Of(json) !== gatewayApi.sha256)
     throw new AndamioError({
       code: 'package-altered',
-      message: `The download does not have the CRDs of Gateway API ${release.version}`,
+      message: `The download does not have the CRDs of Gateway API ${gatewayApi.version}`,
       place: origin,
-      cause: `Their checksum is ${sha256Of(json)}, not ${release.sha256}.`,
+      cause: `Their checksum is ${sha256Of(json)}, not ${gatewayApi.sha256}.`,
       next: 'A proxy or a login page may have replaced it. Try another network.',
     })
   writeFileAtomically(crdsFileIn(folder), json, 0o644)
 }
 
 /** For a lab without the mirror. Returns the path of the cached CRD file. */
-export const downloadCrds = (release: Release, url: string = urlOf(release)): Promise<string> =>
-  cacheFile(`manifests/gateway-api-${release.sha256.slice(0, 16)}.json`, async scratch => {
-    await saveCrds(await readFile(await downloadManifest(scratch, url), 'utf8'), url, scratch, release)
+export const downloadCrds = (url = releaseUrl): Promise<string> =>
+  cacheFile(`manifests/gateway-api-${gatewayApi.sha256.slice(0, 16)}.json`, async scratch => {
+    await saveCrds(await readFile(await downloadManifest(scratch, url), 'utf8'), url, scratch)
     return crdsFileIn(scratch)
   })
 

@@ -116,8 +116,7 @@ test.each<readonly [string, readonly AnyObject[]]>([
   ['listens for HTTP on port 8080', [gateway('public'), gateway('admin', [{ ...httpListener, port: 8080 }])]],
   ['also gets the HTTP requests for old.test', [route('any', { hostnames: [] }), ingress('old')]],
   ['listens for TCP on port 5432', [gateway('db', [{ name: 'db', protocol: 'TCP', port: 5432 }])]],
-  ['TCPRoute db matches no listener', [route('db', {}, 'TCPRoute')]],
-  ['defines the kind UDPRoute', [route('db', {}, 'UDPRoute')]],
+  ['defines the kind TCPRoute', [route('db', {}, 'TCPRoute')]],
 ])('one finding says: %s', async (text, other) => {
   expect((await plan({ shop, other })).findings).toEqual([expect.stringContaining(text)])
 })

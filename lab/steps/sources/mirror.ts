@@ -17,14 +17,7 @@ import { cacheFolder } from '../../../engine/state/folders.ts'
 import { expandHome } from '../../../engine/state/home.ts'
 import { type BuildEnvironment, buildEnvironmentFact, buildsFor, withBuiltImage } from '../../../kube/images/build.ts'
 import { type ImageContext, imageContext } from '../../../kube/images/context.ts'
-import {
-  crdsFileIn,
-  downloadCrds,
-  gatewayApi,
-  gatewayApiOfTraefik37,
-  gatewayCrdsFact,
-  readCrds,
-} from '../../../kube/manifest/gateway/crds.ts'
+import { crdsFileIn, downloadCrds, gatewayCrdsFact, readCrds } from '../../../kube/manifest/gateway/crds.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { selectedApp } from '../../../kube/systems/system.ts'
 import { readAccess } from '../../../kube/upstream-access.ts'
@@ -117,13 +110,9 @@ export const planMirror = (run: Run): Promise<PartsPlan> => planParts(run, wante
 /** In check mode the mirror may not have the CRDs yet; they then stay unknown. */
 async function provideGatewayCrds(run: Run): Promise<void> {
   const folder = await partFolder(cacheFolder(), run.stateFolder, gatewayCrds)
-  const keepsTraefik37 = partsOfRun(run).chosen?.officialImages.ingress?.includes(':v3.7.')
-  if (existsSync(folder) && !keepsTraefik37) run.facts.set(gatewayCrdsFact, await readCrds(crdsFileIn(folder)))
+  if (existsSync(folder)) run.facts.set(gatewayCrdsFact, await readCrds(crdsFileIn(folder)))
   else if (run.lab.source === 'upstream' && (hasHosts(run.hosts) || !run.options.check))
-    run.facts.set(
-      gatewayCrdsFact,
-      await readCrds(await downloadCrds(keepsTraefik37 ? gatewayApiOfTraefik37 : gatewayApi)),
-    )
+    run.facts.set(gatewayCrdsFact, await readCrds(await downloadCrds()))
 }
 
 /** HAProxy packages, which the lab needs only if it grows. Without them, hosts download from Debian. */

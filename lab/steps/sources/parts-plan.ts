@@ -3,8 +3,6 @@
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
-import { imageContext } from '../../../kube/images/context.ts'
-import { releasedBuildOf } from '../../../kube/images/released.ts'
 import { currentVersions, imageId, type LabVersions } from '../../../kube/lab-versions.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { pinnedVersion } from '../../../kube/source.ts'
@@ -14,7 +12,6 @@ import { readPublishedSets } from '../../../mirror/archive/published.ts'
 import { stepsToBuild } from '../../../mirror/build-mirror.ts'
 import { applyChoice, chooseParts } from '../../../mirror/choose-parts.ts'
 import { type PartSet, readImportedSets, unrecordedSets, unrecordedTraefik } from '../../../mirror/earlier-parts.ts'
-import { gatewayCrds } from '../../../mirror/gateway-api.ts'
 import { findPart } from '../../../mirror/lab-links.ts'
 import { type LabParts, thisRelease } from '../../../mirror/lab-parts.ts'
 import type { MirrorStep } from '../../../mirror/step.ts'
@@ -74,11 +71,10 @@ async function planFrom(
       ? set
       : { ...set, parts: Object.fromEntries(Object.entries(set.parts).filter(([name]) => !isBuiltKernel(name))) },
   )
-  const chosenImages = chooseImages(run, sets, spareSets)
-  const fitting = hasCurrentTraefik(run, chosenImages.images) ? offered.map(withoutGatewayCrds) : offered
-  const choice = chooseParts(fitting, requiredVersion(run), exists)
+  const choice = chooseParts(offered, requiredVersion(run), exists)
   const locate = (steps: readonly MirrorStep[]) =>
     Promise.all(applyChoice(choice, steps).map(async step => ({ step, part: await partOf(cacheFolder(), step) })))
+  const chosenImages = chooseImages(run, sets, spareSets)
   const [needed, extra] = await Promise.all([locate(required(chosenImages.images)), locate(optional)])
   const used = [...needed, ...extra.filter(({ part }) => exists(part))].map(({ step, part }) => [step.name, part])
   // This run may need only some of the lab's parts.
@@ -95,17 +91,6 @@ async function planFrom(
       ...chosenImages,
     },
   }
-}
-
-/** It would wait for ever for the kinds that earlier CRDs of Gateway API lack. */
-function hasCurrentTraefik(run: Run, images: LabParts['images']): boolean {
-  const tag = run.lab.source === 'mirror' && images[imageId({ name: 'ingress', platform: 'linux/amd64' })]?.tag
-  return Boolean(tag) && tag === releasedBuildOf(imageContext('ingress', 'linux/amd64'))?.tag
-}
-
-function withoutGatewayCrds(set: PartSet): PartSet {
-  const { [gatewayCrds.name]: _, ...parts } = set.parts
-  return { ...set, parts }
 }
 
 /** A lab of upstream has no parts that would keep its versions. They change with an update or an upgrade. */
