@@ -5,7 +5,7 @@ import { groupLosses, listLossesByHost, lossText, lossVerb } from './losses.ts'
 import { resolveDocPaths } from './manuals.mjs'
 import { adviceLines, type Display, failureBlock, fatalLines, groupFailures, isFatal, recap } from './run-summary.ts'
 import { addToCount, emptyCount, formatCounts, type Tally } from './tally.ts'
-import { clip, counted, duration, formatNameRanges, oneLine, wrap } from './text.ts'
+import { clip, counted, duration, formatNameRanges, oneLine, upperFirst, wrap } from './text.ts'
 
 export interface EndingOptions extends Display {
   readonly verbose: boolean
@@ -108,7 +108,7 @@ function lossLines(end: RunEnd, tally: Tally, display: Display): readonly string
     const list = listLossesByHost(items)
       .map(({ host, text }) => `on ${host}: ${text}`)
       .join('; ')
-    return `${verb.replace(/^./, letter => letter.toUpperCase())} ${list}.`
+    return `${upperFirst(verb)} ${list}.`
   })
   return hanging([...sentences, ...backupNote(tally)].join(' '), display).map(display.style.bad)
 }

@@ -172,3 +172,5 @@ export const escapeMarkup = (text: string): string =>
     .replace(/\p{Surrogate}/gu, '\ufffd')
     .replace(/[\0-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f\ufffe\uffff]/g, '\ufffd')
     .replace(/[&<>"']/g, at => `&#${at.charCodeAt(0)};`)
+
+export const upperFirst = (text: string): string => text.replace(/^./, letter => letter.toUpperCase())

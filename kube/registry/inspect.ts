@@ -39,6 +39,13 @@ export function parseReference(reference: string) {
   return { registry, repository, tag, digest }
 }
 
+/** Where the image's repository is asked: at the mirror, if there is one. */
+export function repositoryUrl(reference: string, { mirror }: PullSettings): string {
+  const { registry, repository } = parseReference(reference)
+  const { origin, pathname } = new URL(mirror ?? registryUrl(registry))
+  return `${origin}${pathname === '/' ? '/v2' : pathname}/${repository}`
+}
+
 const platform = z.object({ os: z.string(), architecture: z.string() })
 const manifest = z.union([
   z.object({ manifests: z.array(z.object({ platform })) }),
@@ -53,8 +60,8 @@ export async function inspectImage(
   signal: AbortSignal,
 ): Promise<ImageAvailability> {
   const { registry, repository, tag, digest } = parseReference(reference)
-  const { origin, pathname } = new URL(settings.mirror ?? registryUrl(registry))
-  const base = `${origin}${pathname === '/' ? '/v2' : pathname}/${repository}`
+  const base = repositoryUrl(reference, settings)
+  const { origin } = new URL(base)
   const isOfficial = reference.startsWith('docker.io/library/')
   // Docker Hub counts a GET as a pull. Its official images exist for amd64.
   const isCertain = isOfficial && architecture === 'amd64'

@@ -5,7 +5,7 @@ import { withTimeout } from '../../engine/connection/failures.ts'
 import { type HttpOptions, type HttpResponse, httpGet } from '../../engine/connection/http-get.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { manifestTypes, RegistryError } from './client.ts'
-import { authorize, mayAskRegistries, type PullSettings, parseReference, registryUrl, textOf } from './inspect.ts'
+import { authorize, mayAskRegistries, type PullSettings, parseReference, repositoryUrl, textOf } from './inspect.ts'
 
 /** A digest becomes a path. */
 const digest = z.string().regex(/^sha256:[0-9a-f]{64}$/)
@@ -52,9 +52,7 @@ class Repository {
   #authorization: string | undefined
 
   constructor(name: string, settings: PullSettings, send: Send) {
-    const { registry, repository } = parseReference(name)
-    const { origin, pathname } = new URL(settings.mirror ?? registryUrl(registry))
-    this.#url = new URL(`${origin}${pathname === '/' ? '/v2' : pathname}/${repository}`)
+    this.#url = new URL(repositoryUrl(name, settings))
     this.#settings = settings
     this.#send = send
   }

@@ -52,7 +52,7 @@ import { listManifests } from './spare-manifests.ts'
 import { formatSync } from './sync-field.ts'
 import { describeFirst, type ReportGuess, recordIn } from './wording.ts'
 
-interface Wishes {
+interface SearchOptions {
   /** Convert the Compose file, even if the project has manifests. */
   readonly compose: boolean
   /** The user's `helm install` command. */
@@ -74,7 +74,7 @@ interface Search extends Pick<Project, 'root' | 'dockerfiles'> {
 export async function searchProject(
   found: Omit<Project, 'installs'>,
   base: string,
-  { compose, helm }: Wishes,
+  { compose, helm }: SearchOptions,
 ): Promise<Drafter> {
   const { root } = found
   const applied = findApplied(root)

@@ -7,6 +7,7 @@ import { isExample } from '../../../engine/archive/secret-files.ts'
 import { isError } from '../../../engine/errors.ts'
 import { type Choice, choose } from '../../../engine/play/consent/consent.ts'
 import type { Failure } from '../../../engine/report/events.ts'
+import { upperFirst } from '../../../engine/report/text.ts'
 import { showRef } from '../../../kube/api/objects.ts'
 import { isDownloadFailure } from '../../../kube/manifest/read/renderers.ts'
 import { imageUsesIn, repositoryOf } from '../../../kube/systems/images.ts'
@@ -183,8 +184,6 @@ async function askForValues(interview: Interview): Promise<void> {
     })
   }
 }
-
-const upperFirst = (text: string): string => text.replace(/^./, letter => letter.toUpperCase())
 
 const rankValues = (files: readonly string[], root: string): number =>
   files.some(file => forLabs.test(relative(root, file))) ? 0 : files.every(file => isFitForLab(file, root)) ? 1 : 2

@@ -26,6 +26,7 @@ import {
   writeCachedRegistries,
 } from '../../../kube/images/public-in-registry.ts'
 import { areBuildsUntrusted } from '../../../kube/images/store.ts'
+import { isPullFailure } from '../../../kube/manifest/judge/pod-failures/evidence.ts'
 import { RegistryError } from '../../../kube/registry/client.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import type { PullSettings } from '../../../kube/registry/inspect.ts'
@@ -119,7 +120,7 @@ function observePods(pods: readonly Pod[], stored: StoredImages) {
       const [, digest] = imageID.split('@')
       return {
         name,
-        isFailing: ['ErrImagePull', 'ImagePullBackOff'].includes(state?.waiting?.reason ?? ''),
+        isFailing: isPullFailure(state?.waiting?.reason),
         hasMoved: container.imagePullPolicy === 'Always' && digest !== undefined && digest !== stored[name]?.digest,
       }
     })
