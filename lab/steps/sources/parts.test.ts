@@ -261,9 +261,9 @@ describe('a lab of a release that recorded no parts', () => {
   })
 
   test.each([
-    ['an earlier', 'earlier', true],
-    ['the current', releasedBuildOf(imageContext('ingress', 'linux/amd64'))?.tag, false],
-  ])('with %s Traefik (%s), keeps its CRDs of Gateway API: %s', async (_, tag, isKept) => {
+    ['an earlier', 'earlier'],
+    ['the current', releasedBuildOf(imageContext('ingress', 'linux/amd64'))?.tag],
+  ])('with %s Traefik (%s), keeps its CRDs of Gateway API', async (_, tag) => {
     const vars = { ingress: { gatewayApi: 'always' } }
     const lab = { ...labWith(), vars, hosts: labWith().hosts.map(host => ({ ...host, vars })) }
     writeReleasedLab()
@@ -273,7 +273,7 @@ describe('a lab of a release that recorded no parts', () => {
     const parts = { ...record()?.parts, [gatewayCrds.name]: crds }
     write(partsFile(state()), JSON.stringify({ ...record(), parts, images: { 'ingress linux/amd64': { tag } } }))
     const { failure, changed } = await up({ lab, known: { [systemsFact]: systems }, check: true })
-    expect([failure, changed.includes(gatewayCrds.name)]).toEqual([undefined, !isKept])
+    expect([failure, changed.includes(gatewayCrds.name)]).toEqual([undefined, false])
   })
 
   test('keeps a kernel that its hosts have booted, and lends it to a restored lab', async () => {
