@@ -58,16 +58,17 @@ afterAll(async () => {
   rmSync(home, { recursive: true, force: true })
 })
 
-// The lab's commands have their own resolver, which the hosts inherit, and their own cache of public images.
-const publicCache = join(cacheFolder(), 'public-images')
-for (const folder of [publicCache, at('cache')]) mkdirSync(folder, { recursive: true })
+// The lab's commands have their own resolver, which the hosts inherit, and their own caches of public and base images.
+const caches = ['public-images', 'layers']
+for (const name of caches)
+  for (const folder of [join(cacheFolder(), name), at(name)]) mkdirSync(folder, { recursive: true })
 writeFiles(home, { 'resolv.conf': `nameserver ${address}\n`, 'ca.pem': authority.certificate })
 
 function withMount(source: string, target: string): readonly string[] {
   const script = sh`mount --make-slave "$(findmnt -no TARGET -T ${target})"; mount --bind ${source} ${target}; exec "$@"`
   return ['unshare', '--mount', '--propagation=unchanged', 'sh', '-euc', script, 'sh']
 }
-const withCache = withMount(at('cache'), publicCache)
+const withCache = caches.flatMap(name => withMount(at(name), join(cacheFolder(), name)))
 const within = [
   ...withCache,
   ...withMount(at('resolv.conf'), '/etc/resolv.conf'),
@@ -165,8 +166,8 @@ step(
   async () => {
     // The export may have to build parts. It has this machine's resolver for that, and asks no registry.
     await mirror([...withCache, 'env', 'ANDAMIO_NO_REGISTRY_CHECK=1'], '--export')
-    rmSync(at('cache'), { recursive: true })
-    mkdirSync(at('cache'))
+    rmSync(at('public-images'), { recursive: true })
+    mkdirSync(at('public-images'))
     names.clear()
     stopHub()
     await mirror(within, '--import')
