@@ -130,7 +130,7 @@ test('a bundled system is a loss only for its data, and an app always', () => {
   const of = (owner: string, object: AnyObject) => prune(withMetadata(object, { labels: { [ownerLabel]: owner } }))
   expect(of('lab.metrics', reader(emptyDir))).toEqual([])
   expect(storesIn(of('lab.raft', reader('data')))).toBe('claim data-db-*')
-  expect(of('lab.thesis', reader())).toMatchObject([{ what: 'the installation of thesis' }])
+  expect(of('lab.thesis', reader())).toMatchObject([{ what: 'the app thesis' }])
 })
 
 const bound = withMetadata(claimOf('db', { volumeName: 'pv' }), { namespace: 'shop' })

@@ -54,7 +54,7 @@ export function pruneLosses(object: AnyObject, leftovers: Leftovers, catalog: Ca
   const deleted = claims.filter(claim => isListed(claim) || claim.metadata.deletionTimestamp).map(storeOfClaim)
   const mounts = mountsOf(object).filter(({ store }) => !deleted.some(claim => isSameStore(claim, store)))
   return [
-    ...(isRemovedApp ? [lossOf(`the installation of ${app}`, 'which this inventory does not have')] : []),
+    ...(isRemovedApp ? [lossOf(`the app ${app}`, 'which this inventory does not have')] : []),
     ...(hasOperator ? [lossOf(show(object), 'with whatever its operator deletes')] : []),
     ...(servesRoutes(object) ? routeLosses(others) : []),
     ...podDataLosses(object, markedEmptyDirsOf(object)),

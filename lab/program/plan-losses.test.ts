@@ -12,7 +12,7 @@ test('a plan of 0.9.0 whose loss has the consent none opens whole', async () => 
     playbook: 'up',
     lab: 'lab',
     hosts: ['cp'],
-    losses: [{ host: 'cluster', what: 'the installation of shop', consent: 'none' }],
+    losses: [{ host: 'cluster', what: 'the app shop', consent: 'none' }],
     changes: [],
     unknown: [],
   }

@@ -164,7 +164,7 @@ async function createRoute(name: string): Promise<void> {
 /** By the file that declares the loss, and the words that name it. */
 const losses: Readonly<Record<string, Readonly<Record<string, () => Promise<Attempt>>>>> = {
   'kube/manifest/losses.ts': {
-    'the installation of shop': () => edit(shop(rest), {}, readAlive(rest)),
+    'the app shop': () => edit(shop(rest), {}, readAlive(rest)),
     async 'whatever its operator deletes'() {
       const [definition, custom] = [crd('db.test'), note('db.test', 'one')]
       const ref = { ...refOf(custom), namespace: 'default' }

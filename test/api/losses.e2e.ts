@@ -179,7 +179,7 @@ test('a terminal is asked before an app goes, but not before one of its objects 
   const questions = typeAnswers('no')
   expect(await up(shop(configMap('one')))).toEqual([])
   expect(await up({ vars: { manifests: { folders: ['probe'] } } })).toEqual(['not-confirmed'])
-  expect(questions).toEqual([expect.stringContaining('the installation of shop')])
+  expect(questions).toEqual([expect.stringContaining('the app shop')])
   expect([await exists(configMap('one')), await exists(namespace('probe'))]).toEqual([true, false])
 })
 

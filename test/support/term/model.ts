@@ -89,7 +89,7 @@ const objectMarks = ['ConfigMap thesis', 'ConfigMap notes', 'PersistentVolumeCla
 function covers({ host, what }: HostLoss, mark: string, { yes = false, pruneData = false }: Command): boolean {
   if (fileMarks.includes(mark)) return yes && host === mark && /^(its disk|the present content)/.test(what)
   if (/^(etcd$|all objects|all later changes)/.test(what)) return yes
-  if (mark === 'ConfigMap notes') return yes && what === 'the installation of notes'
+  if (mark === 'ConfigMap notes') return yes && what === 'the app notes'
   return pruneData && what === mark.replace(' ', ' default/')
 }
 
