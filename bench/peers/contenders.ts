@@ -1,5 +1,6 @@
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { formatNameRanges } from '../../engine/report/text.ts'
 import type { PeersEnvironment } from './environment.ts'
 import { noDifferences } from './render/shell.ts'
 import type { Testbed } from './testbed.ts'
@@ -27,15 +28,20 @@ const environment = (testbed: Testbed, { bin }: PeersEnvironment): NodeJS.Proces
   NODE_EXTRA_CA_CERTS: undefined,
 })
 
-/** Reads lines like `h1 : ok=20 changed=0 unreachable=0 failed=0`, which both Ansible and andamio print at the end. */
+/**
+ * Reads lines like `h1 : ok=20 changed=0 unreachable=0 failed=0`, which both Ansible and andamio print at the end.
+ * Without a change, andamio has one line for all hosts.
+ */
 function checkRecap({ output, exit }: TimedRun, { hosts }: Testbed, changed: ExpectedChanges): void {
+  const [, folded = ''] = /^PLAY RECAP (.+) : ok=\d+ changed=0 unreachable=0 failed=0$/m.exec(output) ?? []
+  const isConverged = `${folded},`.startsWith(`${formatNameRanges(hosts.map(({ name }) => name))},`)
   const lines = new Map(
     [...output.matchAll(/^(\S+)\s*: ok=\d+\s+changed=(\d+)\s+unreachable=(\d+)\s+failed=(\d+)/gm)].map(
       ([, host = '', ...counts]) => [host, counts.map(Number)],
     ),
   )
   const wrong = hosts.filter(({ name }) => {
-    const [changes, unreachable, failed] = lines.get(name) ?? []
+    const [changes, unreachable, failed] = lines.get(name) ?? (isConverged ? [0, 0, 0] : [])
     return unreachable !== 0 || failed !== 0 || (changed !== 'any' && changes !== changed)
   })
   if (exit !== 0 || wrong.length > 0) throw invalid(output, `exit ${exit}, unexpected result on ${names(wrong)}`)

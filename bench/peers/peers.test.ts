@@ -121,6 +121,19 @@ describe('a run', () => {
     expect(() => assertValid(ran(recap(`0 ${good}`, `0 ${good}`), 2), stage, 0)).toThrow('exit 2')
   })
 
+  it('of andamio without a change is valid only if its one line names every host', () => {
+    const check = (names: string, changed: number) => () =>
+      contenders.andamio.assertValid(
+        ran(`PLAY RECAP ${names} : ok=40 changed=0 unreachable=0 failed=0\n`),
+        stage,
+        changed,
+      )
+    expect(check('h1-2', 0)).not.toThrow()
+    expect(check('h1-2, lab', 0)).not.toThrow()
+    expect(check('h1', 0)).toThrow('unexpected result')
+    expect(check('h1-2', 1)).toThrow('unexpected result')
+  })
+
   it('of pyinfra is valid only if its total is as expected', () => {
     const { assertValid } = contenders.pyinfra
     const table = (reached: number, sum: string) =>

@@ -3,8 +3,21 @@ import type { ClosingEntry, HostCount, Notice, RunEnd } from './events.ts'
 import { heading } from './layout.ts'
 import { groupLosses, listLossesByHost, lossText, lossVerb } from './losses.ts'
 import { resolveDocPaths } from './manuals.mjs'
-import { adviceLines, type Display, failureBlock, fatalLines, groupFailures, isFatal, recap } from './run-summary.ts'
-import { addToCount, emptyCount, formatCounts, type Tally } from './tally.ts'
+import {
+  adviceLines,
+  type Display,
+  failureBlock,
+  fatalLines,
+  groupFailures,
+  hasSucceeded,
+  isAllOk,
+  isFatal,
+  isKeptForEnd,
+  recap,
+  sumCounts,
+  unchangedPlayLines,
+} from './run-summary.ts'
+import { formatCounts, type Tally } from './tally.ts'
 import { clip, counted, duration, formatNameRanges, oneLine, upperFirst, wrap } from './text.ts'
 
 export interface EndingOptions extends Display {
@@ -12,19 +25,23 @@ export interface EndingOptions extends Display {
   readonly recap: boolean
   /** Some resources were not listed one by one. */
   readonly hasFolded: boolean
+  readonly unchangedPlays: readonly string[]
 }
 
 const MAX_NEXT_COMMANDS = 3
 
-type Entry<Kind> = ClosingEntry & { readonly kind: Kind; readonly text: string }
+type Entry<Kind> = ClosingEntry & { readonly kind: Kind } & Pick<Notice, 'text' | 'routine'>
 
 const entriesOf = <Kind extends ClosingEntry['kind']>({ notices }: Tally, kind: Kind): readonly Entry<Kind>[] =>
   notices
-    .flatMap(({ entry, text }) => (entry?.kind === kind ? ({ ...entry, text } as Entry<Kind>) : []))
+    .flatMap(({ entry, text, routine }) => (entry?.kind === kind ? ({ ...entry, text, routine } as Entry<Kind>) : []))
     .sort((one, other) => (one.rank ?? 0) - (other.rank ?? 0))
 
-/** 2 and 3 are the statuses of a plan. */
-const hasSucceeded = ({ exit }: RunEnd): boolean => exit === 0 || exit === 2 || exit === 3
+/** A run that found nothing to do has printed next to nothing, and its end is as short. */
+function isBrief(end: RunEnd, { recap, verbose }: EndingOptions): boolean {
+  const total = totalOf(end)
+  return recap && !verbose && end.exit === 0 && total.ok > 0 && isAllOk(total)
+}
 
 const paragraph = (lines: readonly string[]): readonly string[] => (lines.length === 0 ? [] : ['', ...lines])
 
@@ -32,17 +49,22 @@ const hanging = (text: string, { columns }: Display): readonly string[] =>
   wrap(text, columns() - 2).map((line, i) => (i === 0 ? line : `  ${line}`))
 
 export function formatEnding(end: RunEnd, tally: Tally, options: EndingOptions): readonly string[] {
-  const warnings = warningsToRepeat(end, tally)
+  const warnings = selectWarnings(end, tally, options)
   const advice = adviceLines(warnings, options)
   const summary = paragraph([...summaryLines(tally, options), ...noteLines(end, tally, options)])
-  return [
-    ...(options.recap ? recap(end, tally, options) : []),
+  const unchanged = unchangedPlayLines(options.unchangedPlays, options)
+  const counts = options.recap ? recap(end, tally, options) : []
+  const sections = [
+    ...(unchanged.length > 0 ? [...unchanged, ...counts] : paragraph(counts)),
     ...(tally.check ? [...summary, ...advice] : [...advice, ...summary]),
     ...fatalLines(warnings, options),
     ...(tally.check ? plannedLossLines(end, tally, options) : []),
     ...blockerLines(tally, options),
     ...failureLines(end, tally, options),
     ...paragraph(commandLines(end, tally, options)),
+  ]
+  return [
+    ...(isBrief(end, options) ? sections.filter(line => line !== '') : sections),
     '',
     ...(tally.check ? [] : lossLines(end, tally, options)),
     lastLine(end, tally, options),
@@ -50,15 +72,24 @@ export function formatEnding(end: RunEnd, tally: Tally, options: EndingOptions):
   ]
 }
 
-/** Returns the warnings that have scrolled out of view during plays, unless the user has interrupted the run. */
-const warningsToRepeat = ({ exit }: RunEnd, { notices, hasStartedPlay }: Tally): readonly Notice[] =>
-  notices
-    .filter(({ level, entry }) => level === 'warning' && entry?.kind !== 'blocker')
-    .filter(({ closing }) => closing || (hasStartedPlay && exit !== 130))
-    .filter(({ transient }) => !transient || exit !== 0)
+const warningsOf = ({ notices }: Tally): readonly Notice[] =>
+  notices.filter(({ level, entry }) => level === 'warning' && entry?.kind !== 'blocker')
 
-function summaryLines(tally: Tally, { style, columns }: Display): readonly string[] {
-  const rows = entriesOf(tally, 'summary')
+/**
+ * Returns the warnings that were kept for the end. Those that have scrolled out of view during plays are repeated,
+ * unless they are findings, or the user has interrupted the run.
+ */
+function selectWarnings(end: RunEnd, tally: Tally, options: EndingOptions): readonly Notice[] {
+  const { verbose } = options
+  const warnings = warningsOf(tally)
+  const printed = warnings.filter(notice => !isKeptForEnd(notice, tally, verbose))
+  if (isBrief(end, options)) return warnings.filter(({ text }) => !printed.some(notice => notice.text === text))
+  const repeats = tally.hasStartedPlay && end.exit !== 130
+  return warnings.filter(notice => !printed.includes(notice) || (repeats && (verbose || !notice.finding)))
+}
+
+function summaryLines(tally: Tally, { style, columns, verbose }: EndingOptions): readonly string[] {
+  const rows = entriesOf(tally, 'summary').filter(({ routine }) => verbose || !routine)
   const width = Math.max(0, ...rows.map(({ key }) => key.length))
   return rows.flatMap(({ key, text }) =>
     wrap(text, Math.max(30, columns() - width - 4)).map(
@@ -100,8 +131,8 @@ function plannedLossLines(end: RunEnd, tally: Tally, display: Display): readonly
 
 /** A run has listed its losses with their details before it caused them. */
 function lossLines(end: RunEnd, tally: Tally, display: Display): readonly string[] {
-  const isBrief = groupLosses(tally.losses).length <= 5
-  const losses = isBrief ? tally.losses : tally.losses.map(({ detail: _, ...loss }) => loss)
+  const areFew = groupLosses(tally.losses).length <= 5
+  const losses = areFew ? tally.losses : tally.losses.map(({ detail: _, ...loss }) => loss)
   if (losses.length === 0) return []
   const sentences = [...new Set(losses.map(loss => lossVerb(loss, tally, end)))].map(verb => {
     const items = losses.filter(loss => lossVerb(loss, tally, end) === verb)
@@ -128,11 +159,12 @@ function failureLines({ hosts }: RunEnd, { failures }: Tally, display: Display):
 }
 
 /** A command ends its line and is never broken, so that it can be copied. zsh would take a comment for arguments. */
-function commandLines(end: RunEnd, tally: Tally, { style, columns }: Display): readonly string[] {
+function commandLines(end: RunEnd, tally: Tally, options: EndingOptions): readonly string[] {
+  const { style, columns } = options
   const [title, kind] = hasSucceeded(end)
     ? (['Next:', 'next'] as const)
     : (['If the lab cannot be repaired, go back. That loses all newer data:', 'recovery'] as const)
-  const commands = entriesOf(tally, kind).slice(0, MAX_NEXT_COMMANDS)
+  const commands = entriesOf(tally, kind).slice(0, isBrief(end, options) ? 1 : MAX_NEXT_COMMANDS)
   const needsFixFirst = entriesOf(tally, 'blocker').length > 0 || (tally.check && tally.notices.some(isFatal))
   if (commands.length === 0 || needsFixFirst) return []
   const width = Math.max(...commands.map(({ purpose }) => purpose.length))
@@ -150,9 +182,10 @@ function lastLine(end: RunEnd, tally: Tally, display: Display): string {
   const count = (notices: readonly Notice[]) => new Set(notices.map(({ text }) => text)).size
   const fatal = count(tally.notices.filter(isFatal))
   const isPlan = tally.check && hasSucceeded(end) && Object.values(tally.checks).every(number => number === 0)
-  const advice = isPlan ? count(warningsToRepeat(end, tally).filter(notice => !isFatal(notice))) : 0
+  const advice = isPlan ? count(warningsOf(tally).filter(notice => !isFatal(notice))) : 0
   const verdict = describeVerdict(end, tally, display) + (advice > 0 ? `; ${counted(advice, 'warning')}` : '')
-  if (fatal > 0) return style.bad(`${verdict}; ${counted(fatal, 'thing')} will not work`)
+  if (fatal > 0)
+    return style.bad(`${verdict}; ${counted(fatal, 'thing')} will not work${tally.check ? '' : ', as listed above'}`)
   const isBad = !hasSucceeded(end) || entriesOf(tally, 'blocker').length > 0
   const paint = isBad ? style.bad : end.exit === 0 ? style.good : style.bold
   return `${paint(verdict)} ${style.dim(`(${duration(end.seconds)})`)}`
@@ -184,9 +217,4 @@ function describeVerdict(end: RunEnd, tally: Tally, { columns }: Display): strin
   return join(words, outcome ? outcome.text + ignored : counts)
 }
 
-function totalOf({ hosts, others }: RunEnd): HostCount {
-  const total = emptyCount()
-  for (const count of Object.values({ ...hosts, ...others }))
-    for (const [column, number] of Object.entries(count)) addToCount(total, column as keyof HostCount, number)
-  return total
-}
+const totalOf = ({ hosts, others }: RunEnd): HostCount => sumCounts(Object.values({ ...hosts, ...others }))

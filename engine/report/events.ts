@@ -205,10 +205,12 @@ export type Notice = Stamped<
     shown?: true
     /** Printed at the end of the run, below the recap. */
     closing?: true
-    /** With `closing`: its place in the end. */
+    /** Its place in the end. */
     entry?: ClosingEntry
-    /** A problem seen during a wait. Only a failed run repeats it at the end, because success resolves it. */
+    /** A problem seen during a wait. The end does not repeat it: by then it is solved, or it is a failure. */
     transient?: true
+    /** An earlier run has said it, so the output for people has it only with `--verbose`. */
+    routine?: true
     /** The class of a warning about an app. `will-not-work` is certain, given the current files and network. */
     finding?: 'will-not-work' | 'advice'
     /** A file that was written completely. */

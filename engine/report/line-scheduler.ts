@@ -1,10 +1,11 @@
 import type { Wordings } from './actions.ts'
-import type { Event, HostLoss, ResourceEnd } from './events.ts'
+import type { Event, HostLoss, Notice, ResourceEnd } from './events.ts'
 import { FoldedFolders } from './folded-folders.ts'
 import { FoldedRoles, isFolded } from './folded-roles.ts'
 import { type HostLine, hostLineOf, LineMerger } from './host-lines.ts'
 import type { Style } from './layout.ts'
 import type { LineFormatter } from './lines.ts'
+import { hasSucceeded, isKeptForEnd } from './run-summary.ts'
 import { emptyCount, type Tally } from './tally.ts'
 import { oneLine } from './text.ts'
 
@@ -17,13 +18,12 @@ export interface SchedulerOptions {
   readonly wordings?: Wordings | undefined
   /** Show the resources of a fold, and the parts of a folder, as one line. */
   readonly folds: boolean
-  /** Name the plays that have changed nothing, too. */
+  /** Also account for the plays that have no lines: those without changes, and those that have not finished. */
   readonly namesEveryPlay: boolean
 }
 
 /** How long a line waits for other hosts with the same line. */
 const MERGE_WAIT_MS = 5000
-const HEADING_WAIT_MS = 2000
 
 interface Play {
   readonly hosts: readonly string[]
@@ -38,7 +38,7 @@ interface Play {
 
 /**
  * Decides which lines of a run are printed, when, and under which heading. Parallel plays share a heading; check mode
- * is fast, so it prints plays one by one. A play without changes is one line, and one without resources has none.
+ * is fast, so it prints plays one by one. The plays without changes share one line after all others.
  */
 export class LineScheduler {
   readonly #lines: LineFormatter
@@ -49,6 +49,7 @@ export class LineScheduler {
   #titlesInHeading: readonly string[] = []
   /** Consecutive losses, which wait for equal ones of other hosts. */
   readonly #losses: HostLoss[] = []
+  readonly #unchanged = new Set<string>()
   hasFolded = false
 
   /** Each event must be passed to this object before `tally`. */
@@ -66,7 +67,7 @@ export class LineScheduler {
   }
 
   #takeLosses(): readonly string[] {
-    return this.#losses.length === 0 ? [] : this.#underHeading(() => this.#lines.losses(this.#losses.splice(0)))
+    return this.#losses.length === 0 ? [] : this.underHeading(() => this.#lines.losses(this.#losses.splice(0)))
   }
 
   #linesOf(event: Event): readonly string[] {
@@ -95,39 +96,52 @@ export class LineScheduler {
         return this.#onHostEvent(event)
       case 'progress': {
         const begins = !event.ended && showsStarts && !this.#tally.tasks.has(event.task)
-        return this.#underHeading(() => (begins ? this.#lines.taskStart(event) : this.#lines.progress(event)))
+        return this.underHeading(() => (begins ? this.#lines.taskStart(event) : this.#lines.progress(event)))
       }
       case 'looked':
       case 'check.start':
         return []
       case 'check.end':
-        return this.#underHeading(() => this.#lines.check(event))
+        return this.underHeading(() => this.#lines.check(event))
       case 'notice':
-        return event.closing ? [] : this.#underHeading(() => this.#lines.notice(event))
+        return this.#onNotice(event)
       case 'play.end':
         return this.#end(event.play, event.seconds)
       case 'run.end':
-        return this.flushAll()
+        return this.flushAll(!hasSucceeded(event))
     }
+  }
+
+  /** The plays that have ended without a line. */
+  get unchangedPlays(): readonly string[] {
+    return [...this.#unchanged]
+  }
+
+  /** The running plays, unless the last heading names them. */
+  get playsWithoutHeading(): readonly string[] {
+    const titles = [...this.#plays].flatMap(([title, { ended }]) => (ended ? [] : title))
+    return titles.every(title => this.#titlesInHeading.includes(title)) ? [] : titles
   }
 
   /** Returns lines that have waited long enough at `now`, in milliseconds since the epoch. */
   flushDue(now: number): readonly string[] {
     if (this.#tally.check) return []
-    // A play that is at work gets its heading before its first line.
-    const isAtWork = [...this.#tally.activities.values()].some(({ since }) => now - since >= HEADING_WAIT_MS)
-    return [
-      ...(isAtWork ? this.#newHeading() : []),
-      ...this.#takeLosses(),
-      ...[...this.#plays.keys()].flatMap(play => this.#take(play, now - MERGE_WAIT_MS)),
-    ]
+    return [...this.#takeLosses(), ...[...this.#plays.keys()].flatMap(play => this.#take(play, now - MERGE_WAIT_MS))]
   }
 
   /** Returns all remaining lines when a run ends. */
-  flushAll(): readonly string[] {
+  flushAll(hasEndedEarly = false): readonly string[] {
     const lines = [...this.#plays.keys()].flatMap(play => this.#flushPlay(play))
+    const unfinished = [...this.#plays].flatMap(([title, { ended, hasHeading }]) => (ended || hasHeading ? [] : title))
     this.#plays.clear()
-    return lines
+    const namesUnfinished = hasEndedEarly && this.#options.namesEveryPlay && unfinished.length > 0
+    return namesUnfinished ? [...lines, ...this.#lines.heading(unfinished, 'did not finish')] : lines
+  }
+
+  #onNotice(notice: Notice): readonly string[] {
+    const { verbose } = this.#options
+    if (isKeptForEnd(notice, this.#tally, verbose) || (notice.routine && !verbose)) return []
+    return this.underHeading(() => this.#lines.notice(notice))
   }
 
   #onResourceEnd(event: Extract<Event, { type: 'resource.end' }>): readonly string[] {
@@ -157,7 +171,7 @@ export class LineScheduler {
 
   #addLine(hostLine: HostLine, title: string | undefined): readonly string[] {
     const play = title === undefined ? undefined : this.#plays.get(title)
-    if (title === undefined || !play) return this.#underHeading(() => this.#lines.groups([[hostLine]]))
+    if (title === undefined || !play) return this.underHeading(() => this.#lines.groups([[hostLine]]))
     // A host outside the play acts before or after the others (`around`), so flush their lines to keep the order.
     const isOutsidePlay = !this.#tally.check && !play.hosts.includes(hostLine.host)
     const before = [...this.flushDue(hostLine.at), ...(isOutsidePlay ? this.#take(title, Infinity) : [])]
@@ -170,7 +184,7 @@ export class LineScheduler {
   #take(title: string, until: number): readonly string[] {
     const { merger, hosts = [] } = this.#plays.get(title) ?? {}
     const groups = merger?.take({ expectedHosts: hosts, until }) ?? []
-    return groups.length === 0 ? [] : this.#underHeading(() => this.#lines.groups(groups))
+    return groups.length === 0 ? [] : this.underHeading(() => this.#lines.groups(groups))
   }
 
   #end(title: string, seconds: number): readonly string[] {
@@ -185,8 +199,9 @@ export class LineScheduler {
     const summaryTitle = this.#titlesInHeading.length > 1 ? title : undefined
     const lines = this.#flushPlay(title)
     const summary = hasSummary
-      ? this.#underHeading(() => this.#lines.playEnd([count, false], summaryTitle, seconds))
-      : this.#nameUnchanged(title)
+      ? this.underHeading(() => this.#lines.playEnd([count, false], summaryTitle, seconds))
+      : []
+    this.#foldIfUnchanged(title)
     this.#plays.delete(title)
     if (this.#plays.size === 0) this.#titlesInHeading = []
     return [...lines, ...summary]
@@ -210,25 +225,26 @@ export class LineScheduler {
     for (const line of [...play.folders.flush(), ...play.folded.flush()]) play.merger.add(line)
     if (!this.#tally.check) return this.#take(title, Infinity)
     const groups = play.merger.take({ expectedHosts: [], until: Infinity })
-    if (groups.length === 0) return play.ended ? this.#nameUnchanged(title) : []
-    return [...this.#lines.heading([title]), ...this.#lines.groups(groups), ...(play.ended ?? [])]
+    play.hasHeading = groups.length > 0
+    if (play.ended) this.#foldIfUnchanged(title)
+    return play.hasHeading
+      ? [...this.#lines.heading([title]), ...this.#lines.groups(groups), ...(play.ended ?? [])]
+      : []
   }
 
-  #nameUnchanged(title: string): readonly string[] {
+  #foldIfUnchanged(title: string): void {
     const { hasResources, hasHeading } = this.#plays.get(title) ?? {}
-    if (!hasResources || hasHeading || !this.#options.namesEveryPlay) return []
-    this.#titlesInHeading = []
-    return this.#lines.heading([title], 'no changes')
+    if (hasResources && !hasHeading && this.#options.namesEveryPlay) this.#unchanged.add(title)
   }
 
   /** Returns lines under the heading of the running plays. */
-  #underHeading(lines: () => readonly string[]): readonly string[] {
+  underHeading(lines: () => readonly string[]): readonly string[] {
     return this.#tally.check ? lines() : [...this.#newHeading(), ...lines()]
   }
 
   #newHeading(): readonly string[] {
-    const titles = [...this.#plays.keys()]
-    if (titles.every(title => this.#titlesInHeading.includes(title))) return []
+    const titles = this.playsWithoutHeading
+    if (titles.length === 0) return []
     this.#titlesInHeading = titles
     for (const play of this.#plays.values()) play.hasHeading = true
     return this.#lines.heading(titles)

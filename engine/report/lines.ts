@@ -181,8 +181,9 @@ export class LineFormatter {
     return groups.flatMap(loss => this.#layOut({ ...line, label: loss.host, what: loss.text }))
   }
 
-  notice({ level, text, shown, finding }: Notice): readonly string[] {
+  notice({ level, text: written, shown, finding }: Notice): readonly string[] {
     const { style, columns } = this.#options
+    const text = level === 'warning' ? resolveDocPaths(written) : written
     // Tables use the whole width.
     if (shown) return wrap(text, columns() - INDENT.length).map(line => INDENT + line)
     const usual = level === 'warning' ? style.warn : style.dim

@@ -6,7 +6,17 @@ import { LineScheduler } from './line-scheduler.ts'
 import { LineFormatter } from './lines.ts'
 import { describeActivity, Tally } from './tally.ts'
 import { createTerminal, formatProgress, hostsOf, liveLines } from './terminal.ts'
-import { counted, duration, formatNameRanges, maskHostName, megabytes, sanitize, truncateList } from './text.ts'
+import {
+  clip,
+  counted,
+  duration,
+  formatNameRanges,
+  maskHostName,
+  megabytes,
+  oneLine,
+  sanitize,
+  truncateList,
+} from './text.ts'
 import { profileLines, Timeline } from './timeline.ts'
 
 export interface PrettyOptions {
@@ -51,7 +61,14 @@ export function prettyReporter(options: PrettyOptions): Reporter {
     folds: !verbose && !diff,
     namesEveryPlay: recap,
   })
-  const live = () => liveLines(tally, { style, columns: columns(), rows: stream.rows || 24, now: Date.now() })
+  /** A play gets its permanent heading only with its first line, because it may still fold. */
+  function live(): readonly string[] {
+    const plays = scheduler.playsWithoutHeading.map(oneLine).join(' | ')
+    const title = plays === '' ? [] : [style.bold(clip(`PLAY [${plays}]`, columns() - 1))]
+    const rows = (stream.rows || 24) - title.length
+    const lines = liveLines(tally, { style, columns: columns(), rows, now: Date.now() })
+    return lines.length === 0 ? [] : [...title, ...lines]
+  }
   const terminal = tty ? createTerminal(stream, live) : undefined
   let lastLine = Date.now()
 
@@ -74,7 +91,7 @@ export function prettyReporter(options: PrettyOptions): Reporter {
   function printHeartbeat(): void {
     const now = Date.now()
     if (now - lastLine < HEARTBEAT_MS || tally.since === 0) return
-    print([formatHeartbeat(tally, now, style)])
+    print(scheduler.underHeading(() => [formatHeartbeat(tally, now, style)]))
   }
 
   return {
@@ -96,7 +113,8 @@ export function prettyReporter(options: PrettyOptions): Reporter {
       tally.on(event)
       timeline?.on(event)
       if (event.type !== 'run.end') return
-      print(formatEnding(event, tally, { style, columns, verbose, recap, hasFolded: scheduler.hasFolded }))
+      const { hasFolded, unchangedPlays } = scheduler
+      print(formatEnding(event, tally, { style, columns, verbose, recap, hasFolded, unchangedPlays }))
       if (!timeline) return
       const usage = `${counted(event.roundTrips, 'round trip')}; peak memory use ${megabytes(event.memoryBytes)}`
       print([...profileLines(timeline, { style, columns }), '', usage])

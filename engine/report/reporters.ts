@@ -7,6 +7,7 @@ import { jsonReporter } from './json.ts'
 import { junitReporter } from './junit.ts'
 import { planHeader, planReporter } from './plan.ts'
 import { prettyReporter } from './pretty.ts'
+import type { Repeats } from './repeats.ts'
 
 interface ReportOptions {
   readonly json: boolean
@@ -17,6 +18,8 @@ interface ReportOptions {
   readonly recap?: boolean
   /** For kinds of resources outside the engine's catalogue. */
   readonly wordings?: Wordings | undefined
+  /** Shared by the rounds of `--watch`. */
+  readonly repeats?: Repeats | undefined
   readonly junit?: string
   readonly html?: string
   /** Report differences as drift, with the command that removes them. */
@@ -47,8 +50,19 @@ export async function reportersFor(
   const stream = env.GITHUB_ACTIONS === 'true' ? escapeWorkflowCommands(plain) : plain
   const tty = Boolean(stream.isTTY) && env.TERM !== 'dumb' && !env.CI
   const { verbose, diff, profile, recap = true, wordings } = options
-  const pretty = () =>
-    prettyReporter({ stream, tty, verbose, diff, profile, recap, wordings, ...widthOf(stream, stderr) })
+  function pretty(): Reporter {
+    const reporter = prettyReporter({
+      stream,
+      tty,
+      verbose,
+      diff,
+      profile,
+      recap,
+      wordings,
+      ...widthOf(stream, stderr),
+    })
+    return options.repeats && !verbose ? options.repeats.omitFrom(reporter) : reporter
+  }
   const reporters = [(verbose ? undefined : customReporter(options, stream, env)) ?? pretty()]
   const failOnDrift = (reporter: Reporter): Reporter => (options.drift ? differencesAsFailures(reporter) : reporter)
   if (options.json) reporters.unshift(jsonReporter({ stream: stdout }))

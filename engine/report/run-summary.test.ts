@@ -68,15 +68,12 @@ it.each(['check', 'sideBySide'] as const)(
   },
 )
 
-it.each([
-  [0, 1],
-  [70, 2],
-])('a run with exit status %i shows the warning of a wait %i times', (exit, times) => {
+it.each([0, 70])('a run with exit status %i does not repeat the warning of a wait', exit => {
   const events = runs.sideBySide().map(event => (event.type === 'run.end' ? { ...event, exit } : event))
   const text = 'pod web-0: CrashLoopBackOff'
   const warning: Event = { type: 'notice', at: events[0]?.at ?? '', level: 'warning', text, transient: true }
   const stream = new Sink(80)
   const reporter = prettyReporter({ stream, tty: false, diff: false, verbose: true })
   for (const event of events.toSpliced(1, 0, warning)) reporter.on(event)
-  expect(stream.text.split('\n').filter(line => line.includes(text))).toHaveLength(times)
+  expect(stream.text.split('\n').filter(line => line.includes(text))).toHaveLength(1)
 })

@@ -3,8 +3,8 @@ import type { Failure, HostCount, RunEnd, UnsentNotice } from './events.ts'
 import { heading, styleOf } from './layout.ts'
 import type { LineOptions } from './lines.ts'
 import { resolveDocPaths } from './manuals.mjs'
-import type { LocatedFailure, Tally } from './tally.ts'
-import { formatNameRanges, maskHostName, sanitize, wrap } from './text.ts'
+import { addToCount, emptyCount, type LocatedFailure, type Tally } from './tally.ts'
+import { counted, formatNameRanges, maskHostName, oneLine, sanitize, wrap } from './text.ts'
 
 export type Display = Pick<LineOptions, 'style' | 'columns'>
 
@@ -12,7 +12,15 @@ const LABEL_WIDTH = 8
 /** The end of stderr is the most useful part. */
 const STDERR_LINES = 12
 
+/** 2 and 3 are the statuses of a plan. */
+export const hasSucceeded = ({ exit }: RunEnd): boolean => exit === 0 || exit === 2 || exit === 3
+
 export const isFatal = ({ finding }: UnsentNotice): boolean => finding === 'will-not-work'
+
+/** Of the findings, only those that will not work are printed at once, and only by a run that goes on to make changes. */
+export const isKeptForEnd = (notice: UnsentNotice, { check }: Tally, verbose: boolean): boolean =>
+  notice.closing === true || (notice.finding !== undefined && !verbose && (check || !isFatal(notice)))
+
 const textsOf = (notices: readonly UnsentNotice[]): readonly string[] => [...new Set(notices.map(({ text }) => text))]
 
 function section(title: string, mark: string, warnings: readonly UnsentNotice[], display: Display): readonly string[] {
@@ -78,24 +86,77 @@ type Column = keyof HostCount
 const ansibleColumns: readonly Column[] = ['ok', 'changed', 'unreachable', 'failed', 'unknown']
 const requiredColumns: readonly Column[] = ['ok', 'changed']
 
-/** Ansible's recap, for people and scripts that know it; if space is short, without empty columns. */
+const recapTitle = 'PLAY RECAP'
+/** Longer names of a shared row would push the columns of all rows aside. */
+const WIDEST_NAMES = 24
+
+type Row = readonly [name: string, count: Readonly<HostCount>]
+
+export function sumCounts(counts: readonly Readonly<HostCount>[]): HostCount {
+  const total = emptyCount()
+  for (const count of counts)
+    for (const [column, number] of Object.entries(count)) addToCount(total, column as Column, number)
+  return total
+}
+
+export const isAllOk = ({ ok: _, ...others }: Readonly<HostCount>): boolean => !Object.values(others).some(Boolean)
+
+/** The one line for all plays without changes. */
+export function unchangedPlayLines(plays: readonly string[], display: Display): readonly string[] {
+  const [first, second] = plays
+  if (first === undefined) return []
+  const text = second ? `${plays.length} PLAYS without changes` : `PLAY [${oneLine(first)}] no changes`
+  return [heading(text, display)]
+}
+
+/** Ansible's recap. Without a change it is one line, and in a plan the targets without one share a row. */
 export function recap(
   { hosts, others = {} }: RunEnd,
   { check }: Tally,
-  display: Pick<LineOptions, 'style' | 'columns'>,
+  display: Display & { readonly verbose: boolean },
 ): readonly string[] {
-  const counts = Object.entries({ ...hosts, ...others })
-  if (counts.length === 0) return []
+  const rows = Object.entries({ ...hosts, ...others })
+  if (rows.length === 0) return []
+  const unchanged = display.verbose ? [] : rows.filter(([, count]) => isAllOk(count))
+  const names = formatNameRanges(unchanged.map(([name]) => name))
+  const sum = sumCounts(unchanged.map(([, count]) => count))
+  if (unchanged.length === rows.length) return foldedRecap([names, sum], rows.length, check, display)
+  const shared: Row = [names.length <= WIDEST_NAMES ? names : counted(unchanged.length, 'other'), sum]
+  const shown = check && unchanged.length > 1 ? [...rows.filter(row => !unchanged.includes(row)), shared] : rows
+  return [heading(recapTitle, display), ...recapRows(shown, check, display)]
+}
+
+const labelColumn = (column: Column, check: boolean): string =>
+  check && column === 'changed' ? 'would-change' : column
+
+/** It has the columns that scripts look for. */
+function foldedRecap(
+  [names, sum]: Row,
+  targets: number,
+  check: boolean,
+  { style, columns }: Display,
+): readonly string[] {
+  const counts = ansibleColumns
+    .filter(column => column !== 'unknown')
+    .map(column => `${labelColumn(column, check)}=${sum[column]}`)
+    .join(' ')
+  const lineOf = (subject: string) => `${recapTitle} ${subject} : ${counts}`
+  const line = lineOf(names).length <= columns() ? lineOf(names) : lineOf(counted(targets, 'target'))
+  return wrap(line, columns()).map(part => part.replace(recapTitle, style.bold))
+}
+
+/** If space is short, without empty columns. */
+function recapRows(counts: readonly Row[], check: boolean, display: Display): readonly string[] {
   const { style } = display
   const used = (column: Column) => counts.some(([, count]) => count[column])
-  const labelOf = (column: Column) => (check && column === 'changed' ? 'would-change' : column)
+  const labelOf = (column: Column) => labelColumn(column, check)
   const widthOf = (column: Column) => labelOf(column).length + 4
   const width = Math.max(...counts.map(([name]) => name.length), 8)
   const full = [...ansibleColumns, ...(['assumed', 'ignored'] as const).filter(used)]
   const fits = full.reduce((sum, column) => sum + 1 + widthOf(column), width + 2) <= display.columns()
   const shown = fits ? full : full.filter(column => requiredColumns.includes(column) || used(column))
 
-  const rows = counts.flatMap(([name, count]) => {
+  return counts.flatMap(([name, count]) => {
     const lines = [`${name.padEnd(width)} :`]
     let remaining = display.columns() - width - 2
     for (const column of shown) {
@@ -116,7 +177,6 @@ export function recap(
     }
     return lines.map(line => line.trimEnd())
   })
-  return ['', heading('PLAY RECAP', display), ...rows]
 }
 
 /**

@@ -39,7 +39,7 @@ export class Tally {
   readonly checks = { passed: 0, failed: 0, skipped: 0 }
   /** Running plays, with their counts so far. */
   readonly plays = new Map<string, Play>()
-  /** Warnings, and what is printed only at the end. */
+  /** Lasting warnings, and what is printed only at the end. */
   readonly notices: Notice[] = []
   hasStartedPlay = false
   readonly losses: HostLoss[] = []
@@ -103,7 +103,7 @@ export class Tally {
         break
       case 'notice':
         if (event.loss) this.losses.push(event.loss)
-        else if (event.closing || event.level === 'warning') this.#keep(event)
+        else if (event.closing || (event.level === 'warning' && !event.transient)) this.#keep(event)
         this.newestBackup = event.newestBackup ?? this.newestBackup
         break
       case 'check.start':

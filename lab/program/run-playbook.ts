@@ -214,6 +214,7 @@ async function openReporters(
   const reports = {
     ...options,
     wordings,
+    repeats: mode.round?.repeats,
     ...(mode.report === 'drift' && { drift: { quiet: options.extra.quiet === true, fix } }),
     findings: mode.report === 'findings',
     ...(out ? { planFile: { file: out, asked: optionsToSave(options) } } : {}),

@@ -84,6 +84,7 @@ const table = {
   'loaded-images.json': { revert: 'replaces' },
   'builds.json': { revert: 'replaces' },
   'cached-registries.json': { revert: 'replaces' },
+  'app-descriptions.json': { revert: 'replaces' },
 
   // Work that has begun and not ended. `up` is a valid repair of a drill, and a checkpoint may be of a broken lab.
   'checkpoints/.revert': { revert: 'keeps', stops: ['reader'] },

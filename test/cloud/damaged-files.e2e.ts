@@ -91,6 +91,7 @@ const rows: Readonly<Record<EntryName, readonly Row[]>> = {
   'loaded-images.json': [{ read: readLoaded }],
   'builds.json': [{ read: readBuildLog }],
   'cached-registries.json': [{ read: readCachedRegistries }],
+  'app-descriptions.json': [{}],
   'checkpoints/.revert': [{ files: ['checkpoints/.revert/obsolete.json'], on: ['local'], wayOn: 'delete' }],
   'unfinished-restore': [{ read: stateFolder => readAdvice(readRestoreCommand({ stateFolder })) }],
   'drill.json': [{ read: stateFolder => readDrillRecord({ stateFolder, lab: labOf([]) }) }],

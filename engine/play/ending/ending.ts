@@ -2,7 +2,7 @@
 import type { Description } from '../../provider/provider.ts'
 import type { ClosingEntry, Emit, Failure, Notice } from '../../report/events.ts'
 
-type Details = Pick<Notice, 'data' | 'entry'>
+type Details = Pick<Notice, 'data' | 'entry' | 'routine'>
 
 export class Ending {
   readonly reminders: string[] = []
@@ -32,9 +32,9 @@ export class Ending {
     if (this.#outcome !== undefined) this.conclude(`${this.#outcome}; ${caveat}`)
   }
 
-  /** Adds a row to the closing table. `label` is its key: `hosts`, `file`. */
-  summarize(label: string, text: string, rank = 0): void {
-    this.note(text, { entry: { kind: 'summary', key: label, rank } })
+  /** Adds a row to the closing table. `label` is its key: `hosts`, `file`. Only `--verbose` prints a routine one. */
+  summarize(label: string, text: string, rank = 0, { isRoutine = false } = {}): void {
+    this.note(text, { entry: { kind: 'summary', key: label, rank }, ...(isRoutine && { routine: true }) })
   }
 
   /** Offers a command from `commandFor`. Only the three of the lowest rank are printed. */

@@ -40,6 +40,9 @@ export const plural = (items: readonly unknown[]): string => (items.length > 1 ?
 
 export const placeOf = ({ place, declared, path }: Finding): string => place ?? locate(declared, path)
 
+/** The verdict may find what the plan has found. Its warning then replaces the plan's, by this key. */
+export const keyOfAdvice = ({ message, next }: Problem): string => `${message}\n${next}`
+
 const idOf = ({ subject, declared }: Finding): string => (subject ?? declared).id
 
 const maxNamed = 5

@@ -6,7 +6,6 @@ import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import type { Failure, UnsentNotice } from '../../../engine/report/events.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
-import { listLoadedNames } from '../../../kube/images/loaded.ts'
 import type { Catalog, Declared } from '../../../kube/manifest/catalog.ts'
 import { findWithheldReason } from '../../../kube/manifest/ingress-access.ts'
 import { type Note, toParseFailure } from '../../../kube/manifest/read/parsed.ts'
@@ -21,12 +20,12 @@ import { recordedView } from '../../inventory/recorded-view.ts'
 import * as roles from '../../inventory/roles.ts'
 import type { App } from '../read/app.ts'
 import type { BuildOf } from '../read/dockerfile.ts'
-import { describeTest } from '../read/test-field.ts'
 import { checkBuildSettings } from './build-settings.ts'
+import { describeApps } from './descriptions.ts'
 import type { Finding } from './finding.ts'
 import { findForeignCpus } from './foreign-cpus.ts'
 import { findIdleSettings } from './idle-settings.ts'
-import { type AppImageUse, describeOrigins, listImageUses } from './image-origins.ts'
+import { listImageUses } from './image-origins.ts'
 import { lint } from './object-checks.ts'
 import { describeConflict, describeNetwork, findConflicts, listAddressUses } from './old-addresses.ts'
 import { reportFindings, reportLate, throwFileErrors } from './reporter.ts'
@@ -76,9 +75,10 @@ export function checkFiles(
   const { first, beforeApply } = reportFindings(findings, objects, images, unbuilt, run =>
     findForeignCpus(run, appObjects, buildsOf(apps)),
   )
+  const descriptions = describeApps(selected, images)
   return {
-    first: [describeApps(selected, images, warnings), first],
-    beforeApply: [beforeApply, ...checkTraefik(appObjects, apps)],
+    first: [descriptions.print, reportWarnings(warnings), first],
+    beforeApply: [beforeApply, ...checkTraefik(appObjects, apps), descriptions.record],
   }
 }
 
@@ -173,19 +173,10 @@ const listWarnings = (apps: readonly App[], lab: LabHosts, notes: readonly Note[
 
 const toAdvice = (text: string): UnsentNotice => ({ type: 'notice', level: 'warning', finding: 'advice', text })
 
-const describeApps = (apps: readonly App[], images: readonly AppImageUse[], warnings: readonly UnsentNotice[]): Step =>
+const reportWarnings = (warnings: readonly UnsentNotice[]): Step =>
   defineStep({
-    title: 'Describe the apps',
+    title: "Check the apps' entries",
     async perform(run) {
-      for (const app of apps) {
-        const { name, requires = [] } = app.system
-        const origins = describeOrigins(
-          images.filter(({ declared }) => declared.bundle.system === name),
-          listLoadedNames(run.stateFolder),
-        )
-        const text = `App ${name}: ${[...new Set(app.notes), ...origins, ...describeTest(app.entry)].join('\n')}`
-        run.emit({ type: 'notice', level: 'info', text, data: { app: name, requires: [...requires] } })
-      }
       for (const warning of warnings) run.emit(warning)
     },
   })

@@ -107,6 +107,7 @@ describe('the verdict', () => {
       /PLAY RECAP.*WARNINGS.*default\/old.*WILL NOT WORK.*default\/db.*; 1 thing will not work\n$/s,
     )
     expect(output).not.toContain('to apply this plan')
+    expect(output.match(/\b[ab]\.yaml:\d+/g)).toHaveLength(2)
   })
 
   test('--strict stops before the first play', async () => {
@@ -205,7 +206,7 @@ describe('images', () => {
     expect([fatal, lookedUp]).toEqual([[], []])
   })
 
-  test('without a network, one finding names all that are pulled, before the mirror is built', async () => {
+  test('without a network, one finding names all that are pulled', async () => {
     const digest = `python:3.13-slim@sha256:${'a'.repeat(64)}`
     const { output, fatal } = await up({
       Dockerfile: `ARG NODE=18\nFROM ${digest} AS tools\nFROM node:\${NODE}-alpine\nCOPY --from=tools /a /a`,
@@ -213,7 +214,7 @@ describe('images', () => {
     })
     expect(fatal).toEqual([expect.stringMatching(/quay.io\/a\/wait, python.*, node:18-alpine cannot be pulled/)])
     expect(fatal[0]).toMatch(/`FROM python:3.13-slim`.*Dockerfile:2\n.*`FROM node:24-slim`.*Dockerfile:3\n.*archive/)
-    expect(output.split('PLAY [')[0]).toMatch(/pulls quay.io\/a\/wait from quay.io.*will not work/s)
+    expect(output.split('PLAY [')[0]).toContain('pulls quay.io/a/wait from quay.io')
     expect(new Set(lookedUp)).toEqual(new Set(['quay.io', 'registry-1.docker.io']))
   })
 

@@ -11,7 +11,7 @@ import type { AnyObject } from '../../../kube/api/objects.ts'
 import { listLoadedNames } from '../../../kube/images/loaded.ts'
 import { readText } from '../../../kube/manifest/read/files.ts'
 import { assertNoMistakes } from '../../../kube/manifest/read/parsed.ts'
-import { type Finding, mergeRepeats, placeOf, wordFinding } from './finding.ts'
+import { type Finding, keyOfAdvice, mergeRepeats, placeOf, wordFinding } from './finding.ts'
 import { type AppImageUse, isLoaded } from './image-origins.ts'
 import { findResourceShortage } from './resource-requests.ts'
 import { findLocalhostImages, findUnavailableImages, selectExternalImages } from './unpullable-images.ts'
@@ -44,7 +44,8 @@ const toNotices = (findings: readonly Finding[]): readonly UnsentNotice[] =>
     .toSorted((one, other) => Number(isError(one)) - Number(isError(other)))
     .map(finding => {
       const { message, next } = wordFinding(finding)
-      return toNotice(placeOf(finding), message, next, isError(finding))
+      const notice = toNotice(placeOf(finding), message, next, isError(finding))
+      return isError(finding) ? notice : { ...notice, entry: { kind: 'warning', key: keyOfAdvice(finding) } }
     })
 
 /** Throws one error with all mistakes and invalid objects. The other findings are attached, since no run starts. */
@@ -129,7 +130,11 @@ function overcommitIfNeeded(run: Run, objects: readonly AnyObject[], certainShor
 const confirmOvercommit = (run: Run, shortage: Failure): Promise<void> =>
   requireConsent(
     run,
-    { about: 'harmless', prompt: 'Create the hosts with too little memory for their pods?' },
+    {
+      about: 'harmless',
+      text: `${shortage.message}: ${shortage.cause}`,
+      prompt: 'Create the hosts with too little memory for their pods?',
+    },
     shortage,
   )
 

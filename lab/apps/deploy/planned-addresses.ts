@@ -16,6 +16,7 @@ import { hasIngress, otherLocalPort } from '../../daemons/background-forward.ts'
 import { findWebAccess } from '../../daemons/open-forwards.ts'
 import { serviceName } from '../../inventory/client-ports.ts'
 import { objectsOf } from '../../inventory/lab-apps.ts'
+import { wasDescribed } from '../check/descriptions.ts'
 import { browserUrlOf } from '../observe/addresses.ts'
 import { listRoutes } from '../observe/routes.ts'
 import { isWellKnown } from '../read/dockerfile-matching.ts'
@@ -48,7 +49,8 @@ export const describeWaysIn = (): Step =>
         const all = exposed.length > 0 ? exposed : listInner(run, objects)
         const shown = run.options.verbose ? all : all.slice(0, maxWays)
         const more = all.length > shown.length ? [`${all.length - shown.length} more with --verbose`] : []
-        run.ending.summarize(`app ${app}`, [...describeWays(run, shown), ...more].join('\n'), 3)
+        const text = [...describeWays(run, shown), ...more].join('\n')
+        run.ending.summarize(`app ${app}`, text, 3, { isRoutine: wasDescribed(run, app) })
       }
     },
   })

@@ -12,6 +12,7 @@ import { toError, toJson, type Verdict } from '../../../kube/manifest/judge/verd
 import { requiresApp } from '../../../kube/manifest/pipeline.ts'
 import { manifests } from '../../../roles/manifests/role.ts'
 import { ranks, suggestForward } from '../../steps/access/what-now.ts'
+import { keyOfAdvice } from '../check/finding.ts'
 import { type AppPort, listPorts, type Response } from '../observe/addresses.ts'
 import { summarizeTests } from '../observe/app-test/summary.ts'
 import { awaitVerdicts, type Judged } from '../observe/await-verdicts.ts'
@@ -54,8 +55,10 @@ function findFailedWait({ ending }: Run, app: string, catalog: Catalog): string 
 
 async function reportVerdicts(run: Run, verdicts: readonly Verdict[]): Promise<void> {
   for (const { app, problems } of verdicts)
-    for (const warning of problems.filter(problem => !isError(problem) && !problem.isPending))
-      run.emit({ type: 'notice', level: 'warning', text: `${app}: ${showProblem(warning)}\n${warning.next}` })
+    for (const warning of problems.filter(problem => !isError(problem) && !problem.isPending)) {
+      const message = showProblem(warning)
+      run.ending.warn(`${app}: ${message}\n${warning.next}`, { key: keyOfAdvice({ ...warning, message }) })
+    }
   const failing = verdicts.filter(({ state }) => state === 'fails')
   if (failing.length > 0)
     return withPlay(run, title, [cluster.name], async () => {

@@ -2,6 +2,7 @@ import type { Connection } from '../../../engine/connection/connection.ts'
 import { isUnreachable } from '../../../engine/connection/failures.ts'
 import { type ExitCode, exitCode } from '../../../engine/errors.ts'
 import { onInterrupt } from '../../../engine/process/signals.ts'
+import { Repeats } from '../../../engine/report/repeats.ts'
 import { duration } from '../../../engine/report/text.ts'
 import type { SyncPlan } from '../../apps/deploy/sync-plan.ts'
 import type { SyncRound } from '../../apps/deploy/synced-files.ts'
@@ -21,6 +22,8 @@ export interface WatchRound extends SyncRound {
   reuseConnection(place: string, connect: () => Promise<Connection>): Promise<Connection>
   /** Whether the previous round succeeded with the same objects, so nothing is left to prune. */
   isPruned(objects: string): boolean
+  /** What earlier rounds have reported. */
+  readonly repeats?: Repeats
 }
 
 /** Shows what the app does between two rounds, until `filesChanged` is aborted. */
@@ -109,6 +112,7 @@ class EditLoop {
   readonly #interrupt: AbortSignal
   readonly #pool = new ConnectionPool()
   readonly #printed = new Set<string>()
+  readonly #reported = new Repeats()
   #listFiles: (() => readonly string[]) | undefined
   #files: FileWatch | undefined
   #pruned: string | undefined
@@ -176,6 +180,7 @@ class EditLoop {
     this.#files = undefined
     const exit = await this.#run({
       filesChanged: outdated.signal,
+      repeats: this.#reported,
       watch: list => {
         this.#listFiles = list
         this.#files = new FileWatch(list, began)

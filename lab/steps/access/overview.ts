@@ -1,5 +1,6 @@
 // What a lab consists of, for the end of `up` and of its plan.
 import type { InventoryHost } from '../../../engine/inventory/lab.ts'
+import { hasHosts } from '../../../engine/play/context.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { counted, formatNameRanges, gibibytes, truncateList } from '../../../engine/report/text.ts'
 import { sizeToBytes } from '../../../engine/state/layout.ts'
@@ -14,7 +15,10 @@ import { hasCluster } from '../../inventory/own-roles.ts'
 
 export function summarizeLab(run: Run): void {
   const { lab } = run
-  run.ending.summarize('hosts', describeHosts(run))
+  // The plan for an existing lab lists whatever of this would change.
+  const isRoutine = run.options.check && hasHosts(run.hosts)
+  const summarize = (label: string, text: string): void => run.ending.summarize(label, text, 0, { isRoutine })
+  summarize('hosts', describeHosts(run))
   if (!hasCluster(lab)) return
   const view = run.view(pickControlPlane(run))
   // Without a pin, upstream gives a host the newest patch version.
@@ -23,13 +27,10 @@ export function summarizeLab(run: Run): void {
   const { versions, createdWith } = softwareOf(view)
   const runtime = `containerd ${minorOf(createdWith.containerd)}`
   if (lab.manualCluster) {
-    run.ending.summarize('cluster', `yours to build, with kubeadm ${version} and ${runtime}`)
+    summarize('cluster', `yours to build, with kubeadm ${version} and ${runtime}`)
     return
   }
-  run.ending.summarize(
-    'cluster',
-    `Kubernetes ${version} with ${runtime} and Flannel ${flannelOf(lab.source, versions.flannel)}`,
-  )
+  summarize('cluster', `Kubernetes ${version} with ${runtime} and Flannel ${flannelOf(lab.source, versions.flannel)}`)
   const exports = view.lab.hostsOf('storage').map(host => {
     const { path, uid, options, exports } = view.lab.varsOf(host, nfsServer)
     const folders = [{ path, options }, ...exports].map(({ path, options = [] }) =>
@@ -37,9 +38,9 @@ export function summarizeLab(run: Run): void {
     )
     return `${host} exports ${folders.join(' and ')}`
   })
-  if (exports.length > 0) run.ending.summarize('storage', `${exports.join(', ')}; the nodes mount it with nfs-common`)
+  if (exports.length > 0) summarize('storage', `${exports.join(', ')}; the nodes mount it with nfs-common`)
   const names = systemsIn(run).map(({ system }) => system.name)
-  if (names.length > 0) run.ending.summarize('runs', names.join(', '))
+  if (names.length > 0) summarize('runs', names.join(', '))
 }
 
 /** `cp (2 CPUs, 3 GiB), worker1-3 (each 1 CPU, 2 GiB)`. */
