@@ -29,9 +29,9 @@ const awaitAnswers = (path: string, body: string) =>
   until(`${path} is ${body}`, 40, async () => (await answers(path)).every(answer => answer === body))
 const listPods = () => lab.kubectl('get pods -l app=blog -o name')
 
-async function watch(): Promise<Watcher> {
+async function watch(...flags: readonly string[]): Promise<Watcher> {
   if (watcher) return watcher
-  watcher = watchApp(lab, 'blog', text => say(text.trimEnd()))
+  watcher = watchApp(lab, 'blog', text => say(text.trimEnd()), flags)
   await watcher.prints(/Watching for changes/, 240)
   return watcher
 }
@@ -62,10 +62,9 @@ afterAll(async () => {
   if (process.env.KEEP_LAB) await lab.succeed('up', '--yes')
 })
 
-test('an edit reaches all replicas without new pods, with the logs and the verdict', async () => {
+test('an edit reaches all replicas without new pods, with the verdict and without old logs', async () => {
   const { prints, output } = await watch()
   const pods = await listPods()
-  await prints(/\[blog-\S+\] serving first/)
   save('public/index.html', 'two')
   await prints(/Synced blog\/public\/index.html to 2 containers in [\d.]+ s\./)
   expect(await answers('/index.html')).toEqual(['two', 'two'])
@@ -79,7 +78,7 @@ test('an edit reaches all replicas without new pods, with the logs and the verdi
   const attributes = await lab.kubectl("exec deployment/blog -- stat -c '%U %a' public/index.html public/new/page.html")
   expect(attributes.trim()).toBe('nobody 644\nnobody 644')
   expect(await listPods()).toBe(pods)
-  expect(output()).not.toContain('has changed')
+  expect(output()).not.toMatch(/has changed|serving first/)
 })
 
 test('a container that restarts gets the current files, and the plan reports the difference', async () => {
@@ -97,7 +96,7 @@ test('any other file is rebuilt, and the watch ends with an image that has what 
   save('server.py', fileServer('second'))
   await prints(/Deployed blog\/server.py in/)
   await awaitAnswers('/', 'second')
-  await prints(/serving second/)
+  await prints(/\[blog-\S+\] serving second/)
   save('public/index.html', 'four')
   await prints(/Synced/)
   expect(await stop('SIGINT')).toBe(130)
@@ -131,7 +130,7 @@ test('after a watch was killed and its edit undone, up gives the containers the 
 
 test('a lost node does not end the watch', async () => {
   await lab.extend({ apps })
-  const { prints } = await watch()
+  const { prints } = await watch('--verbose')
   await prints(/serving second/)
   await lab.killHost('worker1')
   save('public/index.html', 'five')

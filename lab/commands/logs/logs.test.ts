@@ -1,7 +1,7 @@
 import { PassThrough, Readable } from 'node:stream'
 import { expect, onTestFinished, test } from 'vitest'
 import type { KindRef } from '../../../kube/api/objects.ts'
-import { type LogOptions, printLogs } from './logs.ts'
+import { type LogOptions, LogProgress, printLogs } from './logs.ts'
 
 const object = (kind: string, name: string, owner?: { kind: string; name: string }) => ({
   apiVersion: 'v1',
@@ -123,4 +123,25 @@ test('gives up the stream of a node that goes down, and follows its pod again wh
   await expect.poll(() => printed.at(-1), { timeout: 10_000 }).toContain('which is down')
   objects.splice(0, 2, node('worker1', 'True'), podWith('a', { containerID: 'second' }))
   await expect.poll(() => printed.at(-1), { timeout: 10_000 }).toBe('[a] after')
+})
+
+test('a later call goes on after the last line, also a hidden one, and repeats no crash', async () => {
+  const [dying = '', ...lines] = log('dying', 'one', 'hidden', 'two')
+  const options = { since: performance.now(), progress: new LogProgress() }
+  const queries: object[] = []
+  async function read(count: number, isHidden: NonNullable<LogOptions['isHidden']>) {
+    const { printed, done } = startLogs(
+      [podWith('a', { lastState: { terminated: crash } })],
+      (_, { previous, tailLines, sinceSeconds, sinceTime }) => {
+        if (!previous) queries.push({ tailLines, sinceSeconds, sinceTime })
+        return Readable.from(previous ? [dying] : lines.slice(0, count))
+      },
+      { ...options, isHidden },
+    )
+    await done
+    return printed
+  }
+  expect(await read(2, ({ text }) => text === 'hidden')).toEqual(['[a (previous)] dying', crashed, '[a] one'])
+  expect(await read(3, () => false)).toEqual(['[a] two'])
+  expect(queries).toEqual([{ sinceSeconds: expect.any(String) }, { sinceTime: '2026-01-01T00:00:00.000000002Z' }])
 })

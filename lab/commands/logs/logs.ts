@@ -20,6 +20,25 @@ export interface LogOptions {
   readonly follow: boolean
   /** Hosts that are off now. Kubernetes takes most of a minute to notice. */
   readonly stoppedHosts?: readonly string[]
+  /** In place of `tail`: the lines since this time of `performance.now()`. */
+  readonly since?: number
+  /** Shared by calls that go on where the previous one has ended. */
+  readonly progress?: LogProgress
+  isHidden?(line: LogLine): boolean
+}
+
+export class LogProgress {
+  /** The timestamp of each container's last line. */
+  readonly lastTimes = new Map<string, string>()
+  readonly reported = new Set<string>()
+}
+
+export interface LogLine {
+  readonly text: string
+  /** By the clock of its node. */
+  readonly time: string | undefined
+  /** The same for this container in all replicas. */
+  readonly program: string
 }
 
 /** Prints the logs of a system's pods on stdout, prefixing each line with its pod and container. */
@@ -59,13 +78,11 @@ type LogReader = Pick<ClusterReader, 'list' | 'streamLog'>
 
 type ContainerStatus = NonNullable<Pod['status']['containerStatuses']>[number]
 
-/** How far the log of one container has been read, over all its runs. */
+/** The reading of one container's log, over all its runs. */
 interface Cursor {
   reading?: Promise<void> | undefined
   /** Ends the reading, which would wait forever for a node that has lost its power. */
   stop?: () => void
-  /** Timestamp of the last line, to resume after a lost connection. */
-  last?: string
 }
 
 /** A container from one start to its end. */
@@ -86,6 +103,8 @@ function listRuns({ containerID: id, state, lastState }: ContainerStatus): reado
     : [{ id }]
 }
 
+const keyOf = ({ metadata }: Pod, { name }: ContainerStatus): string => `${metadata.uid ?? metadata.name}/${name}`
+
 /** The reason is `Unknown` after a reboot of the node. */
 const hasCrashed = ({ exitCode, reason }: ContainerStateTerminated): boolean => exitCode !== 0 && reason !== 'Unknown'
 
@@ -95,28 +114,43 @@ const describeCrash = ({ exitCode, reason = 'Error', finishedAt }: ContainerStat
 export async function printLogs(
   reader: LogReader,
   owners: readonly KubeObject[],
-  { pod: prefix, tail, follow, stoppedHosts = [] }: LogOptions,
+  { pod: prefix, tail, follow, stoppedHosts = [], since, progress = new LogProgress(), isHidden }: LogOptions,
   output: LogOutput,
 ): Promise<void> {
   const { signal } = output
   const cursors = new Map<string, Cursor>()
-  const [ended, atStart, reported] = [new Set<string>(), new Set<string>(), new Set<string>()]
+  const [ended, atStart] = [new Set<string>(), new Set<string>()]
+  const { lastTimes, reported } = progress
   const reportOnce = (text: string) => {
-    if (!reported.has(text) && !signal.aborted) output.status(text)
+    if (reported.has(text) || signal.aborted) return
+    output.status(text)
     reported.add(text)
   }
+  // The node counts these seconds, so its clock need not agree with ours.
+  const selectEarlierLines = () =>
+    since === undefined
+      ? { tailLines: `${tail}` }
+      : { sinceSeconds: `${Math.ceil((performance.now() - since) / 1000)}` }
 
   async function readRuns(pod: Pod, container: ContainerStatus, label: string, cursor: Cursor): Promise<void> {
-    const since = cursor.last && { sinceTime: cursor.last }
+    const key = keyOf(pod, container)
+    const sinceTime = lastTimes.get(key)
+    const program = `${pod.metadata.ownerReferences?.[0]?.name ?? pod.metadata.name}/${container.name}`
     for (const { id, end, isPrevious } of listRuns(container).filter(({ id }) => !ended.has(id))) {
       if (isPrevious || !container.state?.running) ended.add(id)
-      const start = since || (atStart.has(id) ? { tailLines: `${tail}` } : {})
+      const start = sinceTime ? { sinceTime } : atStart.has(id) ? selectEarlierLines() : {}
       const query = {
         container: container.name,
         ...start,
         ...(isPrevious ? { previous: 'true' } : { follow: `${follow}` }),
       }
-      const print = (text: string) => output.line(`[${label}${isPrevious ? ' (previous)' : ''}] ${text}`)
+      const printedUntil = lastTimes.get(key) ?? ''
+      function print(text: string, time: string | undefined): void {
+        // `sinceTime` counts whole seconds, so some lines come again.
+        if (signal.aborted || (time !== undefined && time <= printedUntil)) return
+        if (time !== undefined) lastTimes.set(key, time)
+        if (!isHidden?.({ text, time, program })) output.line(`[${label}${isPrevious ? ' (previous)' : ''}] ${text}`)
+      }
       await readLog(reader, pod, query, cursor, print).catch((error: Error) => reportOnce(`${label}: ${error.message}`))
       if (end && hasCrashed(end)) reportOnce(`${label} ${describeCrash(end)}`)
     }
@@ -128,15 +162,14 @@ export async function printLogs(
     const pods = all.filter(({ metadata }) => metadata.name.startsWith(prefix))
     if (isFirst && pods.length === 0) reportOnce(follow ? 'Waiting for pods.' : 'There are no pods.')
     for (const pod of pods) {
-      const { name, uid = name } = pod.metadata
+      const { name } = pod.metadata
       const node = pod.spec?.nodeName ?? ''
       const isLost = lostNodes.includes(node) || (isFirst && stoppedHosts.includes(node))
       const containers = [...(pod.status.initContainerStatuses ?? []), ...(pod.status.containerStatuses ?? [])]
       if (isLost) reportOnce(`${name} is on ${node}, which is down, so its log cannot be read`)
       else if (containers.length === 0) reportOnce(`${name} is ${pod.status.phase}`)
       for (const container of containers) {
-        const cursor = cursors.get(`${uid}/${container.name}`) ?? {}
-        cursors.set(`${uid}/${container.name}`, cursor)
+        const cursor = cursors.getOrInsert(keyOf(pod, container), {})
         if (isFirst) for (const { id } of listRuns(container)) atStart.add(id)
         if (isLost) cursor.stop?.()
         if (isLost || cursor.reading) continue
@@ -166,19 +199,15 @@ async function readLog(
   pod: Pod,
   query: Readonly<Record<string, string>>,
   cursor: Cursor,
-  print: (text: string) => void,
+  print: (text: string, time: string | undefined) => void,
 ): Promise<void> {
-  const printed = cursor.last ?? ''
   const input = await reader.streamLog(pod.metadata, { ...query, timestamps: 'true' })
   cursor.stop = () => input.destroy()
   const lines = createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY })
   input.once('close', () => lines.close())
   for await (const line of lines) {
     const [, time, text = line] = /^(\d{4}-\S+) (.*)/s.exec(line) ?? []
-    // `sinceTime` counts whole seconds, so some lines come again.
-    if (time !== undefined && time <= printed) continue
-    if (time !== undefined) cursor.last = time
-    print(text)
+    print(text, time)
   }
 }
 

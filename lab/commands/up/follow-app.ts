@@ -22,15 +22,13 @@ import type { TestScope } from '../../apps/observe/app-test/tester.ts'
 import { readVerdicts } from '../../apps/observe/await-verdicts.ts'
 import { onlyReads, readTest } from '../../apps/read/test-field.ts'
 import { objectsOf } from '../../inventory/lab-apps.ts'
-import { findPods, printLogs } from '../logs/logs.ts'
+import { findPods, type LogOptions, printLogs } from '../logs/logs.ts'
 import { followVerdict } from './follow-verdict.ts'
 import type { LiveUpdate, RunningContainer } from './live-update.ts'
 
 export interface Following {
   /** Undefined after a round that has failed. A verdict would then be on the previous sources. */
   readonly live: LiveUpdate | undefined
-  /** Earlier lines have been printed; a time of `performance.now()`. */
-  readonly logsSince: number | undefined
 }
 
 interface Terminal {
@@ -39,7 +37,10 @@ interface Terminal {
   readonly env: NodeJS.ProcessEnv
 }
 
-export const followApp = (app: string, { live, logsSince }: Following, terminal: Terminal): Step =>
+/** Which lines of the logs are printed. */
+type LogSelection = Pick<LogOptions, 'since' | 'progress' | 'isHidden'>
+
+export const followApp = (app: string, { live }: Following, selection: LogSelection, terminal: Terminal): Step =>
   defineStep({
     title: 'Follow the app',
     async perform(run) {
@@ -50,12 +51,12 @@ export const followApp = (app: string, { live, logsSince }: Following, terminal:
       const print = printTo(terminal.status)
       run.facts.set(selectedAppFact, app)
       const owners = objectsOf(run, app)
-      const pods = new WatchedPods(await clusterOf(run), logsSince)
+      const pods = new WatchedPods(await clusterOf(run))
       const namespaces = new Set(owners.flatMap(({ metadata }) => metadata.namespace ?? []))
       const output = { line: printTo(terminal.logs), status: print, signal }
       const tasks = [
         ...[...namespaces].map(namespace => pods.watch(namespace, signal)),
-        printLogs(pods, owners, { pod: '', tail: 20, follow: true }, output),
+        printLogs(pods, owners, { pod: '', tail: 20, follow: true, ...selection }, output),
         ...(live
           ? [followContainers(run, app, owners, pods, live), printVerdicts(run, app, pods, live, print, terminal)]
           : []),
@@ -73,14 +74,12 @@ const retryMs = 2000
 /** Repeats a request for a list only after a pod has changed, so that an idle app costs nothing. Emits `change`. */
 class WatchedPods extends EventEmitter {
   readonly #reader: ClusterReader
-  readonly #logsSince: number | undefined
   readonly #lists = new Map<string, Promise<readonly KubeObject[]>>()
   readonly #lastAnswers = new Map<string, readonly KubeObject[]>()
 
-  constructor(reader: ClusterReader, logsSince: number | undefined) {
+  constructor(reader: ClusterReader) {
     super()
     this.#reader = reader
-    this.#logsSince = logsSince
   }
 
   /** While the API does not answer, the last list stands: the nodes may still be there. */
@@ -92,12 +91,8 @@ class WatchedPods extends EventEmitter {
     return list as Promise<readonly T[]>
   }
 
-  /** After a round, a log goes on where it was left. */
   streamLog(pod: KubeObject['metadata'], query: Readonly<Record<string, string>>) {
-    const { tailLines, ...rest } = query
-    if (tailLines === undefined || this.#logsSince === undefined) return this.#reader.streamLog(pod, query)
-    const sinceSeconds = `${Math.ceil((performance.now() - this.#logsSince) / 1000)}`
-    return this.#reader.streamLog(pod, { ...rest, sinceSeconds })
+    return this.#reader.streamLog(pod, query)
   }
 
   async watch(namespace: string, signal: AbortSignal): Promise<void> {

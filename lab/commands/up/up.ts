@@ -9,6 +9,7 @@ import { whatNow } from '../../steps/access/what-now.ts'
 import { remindOfDrill } from '../../steps/hosts/state-folder.ts'
 import { requestUpdate } from '../../steps/sources/update.ts'
 import type { Call, LabContext } from '../command.ts'
+import type { OwnRequests } from './own-requests.ts'
 import type { Follower } from './watch.ts'
 
 export async function up(call: Call): Promise<ExitCode> {
@@ -16,11 +17,12 @@ export async function up(call: Call): Promise<ExitCode> {
   refuseContradictions(options)
   const mode = { buildsLab: true, app: options.values.app, isUpdate: options.extra.update === true }
   if (!options.extra.watch) return call.onLab(mode, listSteps, { options })
-  const { repeatOnChanges } = await import('./watch.ts')
-  return repeatOnChanges(
+  const [{ repeatOnChanges }, { OwnRequests }] = await Promise.all([import('./watch.ts'), import('./own-requests.ts')])
+  using requests = new OwnRequests()
+  return await repeatOnChanges(
     round => call.onLab({ ...mode, round }, listSteps, { options }),
     text => call.io.stderr.write(`${text}\n`),
-    options.check ? undefined : await createFollower(call, options),
+    options.check ? undefined : await createFollower(call, options, requests),
   )
 }
 
@@ -34,13 +36,19 @@ async function listSteps({ options, stepsFor }: LabContext): Promise<readonly St
 }
 
 /** Between rounds, a run that only reads follows the app. The round has reported whatever stops it. */
-async function createFollower({ io, onLab }: Call, { execLog: _, ...options }: Options): Promise<Follower> {
-  const { followApp } = await import('./follow-app.ts')
+async function createFollower(
+  { io, onLab }: Call,
+  { execLog: _, ...options }: Options,
+  requests: OwnRequests,
+): Promise<Follower> {
+  const [{ followApp }, { LogProgress }] = await Promise.all([import('./follow-app.ts'), import('../logs/logs.ts')])
+  const onlyNews = { since: performance.now(), isHidden: requests.isLoggedBy }
+  const selection = { progress: new LogProgress(), ...(!options.verbose && !options.json && onlyNews) }
   const stderr = new Writable({ write: (_chunk, _encoding, done) => done() })
   const silent = { argv: io.argv, env: io.env, stdout: io.stdout, stderr }
   const output = { logs: options.json ? io.stderr : io.stdout, status: io.stderr, env: io.env }
   return async (round, following) => {
-    const steps = () => [followApp(options.values.app ?? '', following, output)]
+    const steps = () => [followApp(options.values.app ?? '', following, selection, output)]
     await onLab({ readOnly: true, quiet: true, patienceSeconds: 0, round }, steps, { options, io: silent })
   }
 }

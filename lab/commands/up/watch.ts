@@ -120,8 +120,6 @@ class EditLoop {
   /** Containers may have files that their images lack. */
   #hasSynced = false
   #hasRolledOut = false
-  /** When the app's logs were last followed, by `performance.now()`. */
-  #followedUntil: number | undefined
 
   constructor(
     run: (round: WatchRound) => Promise<ExitCode>,
@@ -265,9 +263,8 @@ class EditLoop {
       hasOnlyImageFiles: false,
       onRolledOut: () => undefined,
     }
-    await this.#follow?.(round, { live, logsSince: this.#followedUntil })
+    await this.#follow?.(round, { live })
     if (live && this.#follow && !signal.aborted && !this.#interrupt.aborted) this.#print(lostApp)
-    this.#followedUntil = performance.now()
     live?.close()
   }
 

@@ -118,7 +118,12 @@ export function startWatcher(command: readonly string[], cwd: string, onOutput?:
 
 export type Watcher = ReturnType<typeof startWatcher>
 
-export const watchApp = (lab: TestLab, app: string, onOutput?: (text: string) => void): Watcher =>
+export const watchApp = (
+  lab: TestLab,
+  app: string,
+  onOutput?: (text: string) => void,
+  flags: readonly string[] = [],
+): Watcher =>
   startWatcher(
     [
       ...lab.within,
@@ -130,6 +135,7 @@ export const watchApp = (lab: TestLab, app: string, onOutput?: (text: string) =>
       '--app',
       app,
       '--watch',
+      ...flags,
     ],
     lab.folder,
     onOutput,
