@@ -12,7 +12,7 @@ import { loadImage } from './archive.ts'
 import { BuildCache } from './build-cache.ts'
 import { adaptDockerfile, buildOptions, withProgress } from './buildah.ts'
 import { compressLayers } from './compress.ts'
-import { buildContext, type ImageBuild, type ImageContext, isBundled } from './context.ts'
+import { buildContext, type ImageBuild, type ImageContext, isBundled, isDefinedByTag } from './context.ts'
 import { withParents } from './context-files.ts'
 import type { BaseImage } from './dockerfile.ts'
 import { buildDockerfile } from './dockerfile-build.ts'
@@ -58,7 +58,7 @@ export async function withBuiltImage(
   use: (image: Image) => Promise<void>,
   environment: BuildEnvironment = {},
 ): Promise<void> {
-  const cached = context.noCache ? undefined : await environment.cache?.find(context)
+  const cached = await findCached(context, environment)
   if (cached) return use(cached)
   const folder = await createBuildFolder()
   try {
@@ -79,6 +79,16 @@ export async function withBuiltImage(
   } finally {
     await removeStore(folder)
   }
+}
+
+/** Several apps may build the same sources, each under its own name. */
+async function findCached(context: ImageContext, { cache }: BuildEnvironment): Promise<Image | undefined> {
+  if (!cache || context.noCache) return undefined
+  const own = await cache.find(context)
+  if (own || !isDefinedByTag(context)) return own
+  const equal = await cache.findByTag(context.tag)
+  if (equal) await cache.save(context, equal).catch(() => undefined)
+  return equal
 }
 
 /** Not in /tmp, which may be in memory. No reboot empties the cache, so this removes what killed builds have left. */

@@ -203,6 +203,10 @@ function hashSources(fingerprints: ReadonlyMap<string, string>, { folder, docker
   return hash.update(readBuildFile(dockerfile)).digest('hex')
 }
 
+/** Whether any image with this tag is the same, whatever its name. No tag covers `.git`, and a kept one may lack modes. */
+export const isDefinedByTag = ({ tag, tagWith, program, files, noCache }: ImageContext): boolean =>
+  tag === tagWith?.(modeInImage) && !program && !noCache && files.every(file => affectsTag(`${file}/`))
+
 /** Whether the sources of a user's image still are those that its tag stands for. */
 export function matchesTag(context: ImageContext): boolean {
   try {

@@ -29,10 +29,16 @@ export class ImageCache {
   }
 
   listTags(name: string): readonly string[] {
-    return (existsSync(this.#folder) ? readdirSync(this.#folder) : []).flatMap(file => {
-      const [, ofImage, tag = ''] = /^(.+)-(\w+)\.json$/.exec(file) ?? []
-      return ofImage === name ? tag : []
-    })
+    return this.#list().flatMap(image => (image.name === name ? image.tag : []))
+  }
+
+  /** An image with this tag, of any name. */
+  async findByTag(tag: string): Promise<Image | undefined> {
+    for (const image of this.#list().filter(one => one.tag === tag)) {
+      const found = await this.find(image)
+      if (found) return found
+    }
+    return undefined
   }
 
   /** Undefined if the image is missing or incomplete, as after a power failure. */
@@ -61,6 +67,13 @@ export class ImageCache {
     const descriptor: Descriptor = { mediaType, digest, size: content.length }
     writeFileAtomically(this.#entry(image), JSON.stringify(descriptor))
     await this.#removeUnused()
+  }
+
+  #list(): readonly ImageKey[] {
+    return (existsSync(this.#folder) ? readdirSync(this.#folder) : []).flatMap(file => {
+      const [, name, tag] = /^(.+)-(\w+)\.json$/.exec(file) ?? []
+      return name && tag ? { name, tag } : []
+    })
   }
 
   #entry({ name, tag }: ImageKey): string {
