@@ -21,6 +21,8 @@ interface RegistryEndpoint {
   readonly tunnel?: Tunnel | undefined
   /** For a registry outside the lab. */
   readonly proxyAgent?: http.Agent | undefined
+  /** Whether a push may mount blobs from the repositories of earlier ones. A token would need the scope of both. */
+  readonly mountsBlobs?: boolean
 }
 
 /** A registry on a socket file: the mode of its folder protects it, so it needs neither TLS nor a password. */
@@ -91,6 +93,8 @@ export class RegistryClient {
   readonly #assertMayWrite: () => Promise<void>
   readonly #agent: http.Agent
   readonly #authorization: Authorization | undefined
+  /** By digest: a repository that has this blob. */
+  readonly #blobSources = new Map<string, string>()
 
   constructor(endpoint: RegistryEndpoint | RegistrySocket, mayWrite: () => Promise<void> = async () => undefined) {
     this.#endpoint = endpoint
@@ -158,7 +162,10 @@ export class RegistryClient {
 
   /** Uploads missing blobs and then the manifest, so that a tag never names an incomplete image. */
   async push(repository: string, tag: string, { manifest, blobs }: Image, onSent?: OnSent): Promise<void> {
-    for (const blob of blobs) await this.#pushBlob(repository, blob, onSent)
+    for (const blob of blobs) {
+      await this.#pushBlob(repository, blob, onSent)
+      if ('mountsBlobs' in this.#endpoint && this.#endpoint.mountsBlobs) this.#blobSources.set(blob.digest, repository)
+    }
     const response = await this.#call({
       method: 'PUT',
       path: `/v2/${repository}/manifests/${tag}`,
@@ -171,8 +178,7 @@ export class RegistryClient {
 
   /** Gives a repository a blob of the repository `from`, without an upload. */
   async mountBlob(repository: string, digest: string, from: string): Promise<void> {
-    const path = `/v2/${repository}/blobs/uploads/?${new URLSearchParams({ mount: digest, from })}`
-    const response = await this.#call({ method: 'POST', path, repository })
+    const response = await this.#startUpload(repository, digest, from)
     this.#expect(({ status }) => status === 201, `mount ${digest} of ${from} in ${repository}`, response)
   }
 
@@ -194,12 +200,20 @@ export class RegistryClient {
     // Registries with blobs in cloud storage answer with a redirect.
     if (isFound(existing)) return onSent?.(blob.bytes)
     this.#expect(isMissing, what, existing)
-    const started = await this.#call({ method: 'POST', path: `/v2/${repository}/blobs/uploads/`, repository })
+    const from = this.#blobSources.get(blob.digest)
+    const started = await this.#startUpload(repository, blob.digest, from)
+    if (from && started.status === 201) return onSent?.(blob.bytes)
     const upload = this.#locationIn(this.#expect(isSuccess, what, started))
     const digest = `digest=${encodeURIComponent(blob.digest)}`
     const path = withQuery(upload, digest)
     const headers = { 'content-type': 'application/octet-stream' }
     this.#expect(isSuccess, what, await this.#call({ method: 'PUT', path, repository, headers, body: blob, onSent }))
+  }
+
+  /** The status 201 means that the blob was mounted. If `from` lacks it, the registry starts an upload instead. */
+  #startUpload(repository: string, digest: string, from: string | undefined): Promise<Response> {
+    const query = from ? `?${new URLSearchParams({ mount: digest, from })}` : ''
+    return this.#call({ method: 'POST', path: `/v2/${repository}/blobs/uploads/${query}`, repository })
   }
 
   #followRedirect(response: Response, request: Omit<Request, 'method' | 'path'>): Promise<Response> {

@@ -25,13 +25,15 @@ beforeEach(async () => {
   const { key, certificate } = await openRegistryIdentity(folder, 'demo', address)
   server = createServer({ key: key.reveal(), cert: certificate }, (request, answer) => {
     requests.push(request.method ?? '')
-    const status = { HEAD: 404, POST: 202, PUT: 201 }[request.method ?? ''] ?? 500
+    // The statuses of the OCI distribution specification. Only the repository `probe` keeps its blob.
+    const isMounted = request.url?.endsWith('?mount=sha256%3A1&from=probe')
+    const status = { HEAD: 404, POST: isMounted ? 201 : 202, PUT: 201 }[request.method ?? ''] ?? 500
     request.resume().on('end', () => answer.writeHead(status, { location: '/v2/probe/blobs/uploads/1' }).end())
   })
   await listen(server, labRegistry.pushPort, address)
 })
 
-async function push(mayWrite: () => Promise<void>): Promise<void> {
+async function push(mayWrite: () => Promise<void>, names = ['probe']): Promise<void> {
   const session = await registry.open({
     lab: 'demo',
     stateFolder: folder,
@@ -42,9 +44,11 @@ async function push(mayWrite: () => Promise<void>): Promise<void> {
     mayWrite,
   })
   if (session.is !== 'present') throw new Error(`the registry is ${session.is}`)
-  await pushed(session.state.writerFor('registry'), { name: 'probe', tag: 'x' }, image).finally(() =>
-    session.state.close(),
-  )
+  try {
+    for (const name of names) await pushed(session.state.writerFor('registry'), { name, tag: 'x' }, image)
+  } finally {
+    await session.state.close()
+  }
 }
 
 test('checks its permission before each write of a push', async () => {
@@ -53,6 +57,14 @@ test('checks its permission before each write of a push', async () => {
     permits++
   })
   expect([requests, permits]).toEqual([['HEAD', 'POST', 'PUT', 'PUT'], 3])
+})
+
+test.each([
+  ['mounts a blob that an earlier push has uploaded', 'probe', ['HEAD', 'POST', 'PUT']],
+  ['uploads it again if the registry has lost it', 'collected', ['HEAD', 'POST', 'PUT', 'PUT']],
+])('%s', async (_, first, expected) => {
+  await push(async () => undefined, [first, 'web'])
+  expect(requests.slice(4)).toEqual(expected)
 })
 
 test.each([

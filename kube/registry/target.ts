@@ -53,7 +53,10 @@ function createSession(
   const { name, user, pullPort, pushPort } = labRegistry
   const endpointAt = (port: number) => ({ address, name, ca, port, tunnel: tunnel && (() => tunnel(port, 'among')) })
   const puller = new RegistryClient({ ...endpointAt(pullPort), login: pullLogin(password) })
-  const pusher = new RegistryClient({ ...endpointAt(pushPort), login: { user, password } }, lab.mayWrite)
+  const pusher = new RegistryClient(
+    { ...endpointAt(pushPort), login: { user, password }, mountsBlobs: true },
+    lab.mayWrite,
+  )
   return {
     reader: {
       async digestOf(repository, tag) {

@@ -12,6 +12,7 @@ import { present } from '../../engine/resource/resource.ts'
 import { template } from '../../engine/resources/template.ts'
 import { cacheFolder } from '../../engine/state/folders.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
+import { withBuiltImage } from '../../kube/images/build.ts'
 import { listNamed, type NamedBuild, namesInRegistry } from '../../kube/images/built-names.ts'
 import { imageContext } from '../../kube/images/context.ts'
 import { image } from '../../kube/images/image.ts'
@@ -86,6 +87,18 @@ step('the image has only the static program, and runs as an unprivileged user', 
   expect(config.config.User, 'the user').toBe('10001:10001')
   expect(config.config.Entrypoint, 'entry point').toEqual(['/probe'])
   expect(config.rootfs.diff_ids.length, 'number of layers').toBe(1)
+})
+
+step('a second repository gets the blobs of the first without an upload', async () => {
+  const session = await open()
+  const writer = session.writerFor('registry')
+  await withBuiltImage(context, async built => {
+    await writer.push('first', context.tag, built)
+    const unreadable = built.blobs.map(({ digest, bytes }) => ({ digest, bytes, file: join(folder, 'missing') }))
+    await writer.push('twin', context.tag, { ...built, blobs: unreadable })
+    expect(await session.reader.digestOf('twin', context.tag)).toEqual(present(built.manifest.digest))
+  })
+  await session.close()
 })
 
 step('a build gets a name with the same layers, and gives it back', async () => {
