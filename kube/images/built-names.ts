@@ -4,6 +4,7 @@
 import { defineFact } from '../../engine/play/roles/fact.ts'
 import { type Answer, present, type Resource } from '../../engine/resource/resource.ts'
 import { sh } from '../../engine/shell/sh.ts'
+import type { AnyObject } from '../api/objects.ts'
 import type { BuildRef } from '../registry/builds.ts'
 import { type LabRegistryWriter, registry } from '../registry/target.ts'
 import { type ImageVersion, locateInRegistry, nameInRegistry, shortenName, stripTag } from './loaded.ts'
@@ -15,8 +16,8 @@ export interface BuiltName {
   readonly app: string
   /** Of the app's builds. */
   readonly key: string
-  /** The app has the pull policy Never, so each node needs a copy. */
-  readonly needsCopy: boolean
+  /** The objects that run it with the pull policy Never. Each node on which they can run needs a copy. */
+  readonly copiedFor: readonly AnyObject[]
 }
 
 export type NamedBuild = Pick<BuiltName, 'name'> & { readonly build: BuildRef }

@@ -68,15 +68,24 @@ function app(name: string, folders: Readonly<Record<string, string>>, images: re
 test('builds get the valid names of their containers, or else that of their key', () => {
   const images = ['ana/web:v1', 'docker.io/ana/web:v1', 'ana/web', 'ana/web:<tag>', 'redis:7']
   const { names, conflicts } = assignBuiltNames([app('shop', { 'ana/web': '/web', 'api:v2': '/api' }, images)], [])
-  expect(names.map(({ name, key, needsCopy }) => [name, key, needsCopy])).toEqual([
-    ['docker.io/library/api:v2', 'api:v2', false],
-    ['docker.io/ana/web:v1', 'ana/web', false],
-    ['docker.io/ana/web:latest', 'ana/web', false],
+  expect(names.map(({ name, key, copiedFor }) => [name, key, copiedFor])).toEqual([
+    ['docker.io/library/api:v2', 'api:v2', []],
+    ['docker.io/ana/web:v1', 'ana/web', []],
+    ['docker.io/ana/web:latest', 'ana/web', []],
   ])
   expect(conflicts).toEqual([])
-  expect(assignBuiltNames([app('shop', { web: '/web' }, ['web'], 'Never')], []).names).toMatchObject([
-    { needsCopy: true },
-  ])
+})
+
+test('the pull policy Never asks for copies of its own image, and of those that no manifest uses', () => {
+  const shop = app('shop', { web: '/web', api: '/api', client: '/client' }, [])
+  const web = pod({ image: 'web', imagePullPolicy: 'Never' })
+  const documents = [web, pod({ image: 'api' })].map(object => ({ object })) as unknown as NonNullable<Use['documents']>
+  const { names } = assignBuiltNames([{ ...shop, use: { ...shop.use, documents } }], [])
+  expect(Object.fromEntries(names.map(({ key, copiedFor }) => [key, copiedFor]))).toEqual({
+    web: [web],
+    api: [],
+    client: [web],
+  })
 })
 
 test('a build takes no name from a loaded image, from an app that pulls it, or from an earlier build', () => {

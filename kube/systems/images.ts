@@ -109,7 +109,7 @@ export function assignBuiltNames(systems: readonly UsedSystem[], loaded: readonl
     const others = uses.filter(other => other.name === name)
     const holder = others.find(other => other.key === undefined) ?? others[0]
     if (loaded.includes(name)) conflicts.push({ name, app, holder: undefined })
-    else if (holder === use) names.push({ name, app, key, needsCopy: others.some(one => one.needsCopy) })
+    else if (holder === use) names.push({ name, app, key, copiedFor: others.flatMap(one => one.copiedFor) })
     else if (holder?.source !== source) conflicts.push({ name, app, holder: holder?.app })
   }
   return { names, conflicts }
@@ -121,13 +121,20 @@ function listNameUses({ system, use: { documents = [], builds = {} } }: UsedSyst
   const containers = documents.flatMap(({ object }) => imageUsesIn(object))
   const used = containers.map(({ image }) => [image, keyFor(image, keys)] as const)
   const unused = keys.filter(key => !used.some(([, other]) => other === key)).map(key => [key, key] as const)
-  const needsCopy = containers.some(({ image, imagePullPolicy }) => imagePullPolicy === 'Never' && keyFor(image, keys))
+  const neverPulled = documents.flatMap(({ object }) =>
+    imageUsesIn(object)
+      .filter(({ image, imagePullPolicy }) => imagePullPolicy === 'Never' && keyFor(image, keys))
+      .map(({ image }) => ({ object, key: keyFor(image, keys) })),
+  )
   const byName = new Map([...unused, ...used].map(([image, key]) => [qualifyName(image) ?? '', key]))
   return [...byName]
     .filter(([name]) => isLoadable(name))
     .map(([name, key]) => {
       const source = key && JSON.stringify({ ...builds[key], name: undefined })
-      return { name, app: system.name, key, needsCopy, source }
+      // A build that no manifest uses is probably run by hand in the same way as the others.
+      const isUnused = unused.some(([other]) => other === key)
+      const copiedFor = neverPulled.filter(use => isUnused || use.key === key).map(({ object }) => object)
+      return { name, app: system.name, key, copiedFor, source }
     })
 }
 

@@ -5,6 +5,8 @@ import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { type AnyResource, absent, onOperator } from '../../../engine/resource/resource.ts'
+import { cluster } from '../../../kube/api/cluster.ts'
+import type { AnyObject } from '../../../kube/api/objects.ts'
 import {
   type BuiltName,
   builtNamesFact,
@@ -19,11 +21,14 @@ import { loadedImagesFact, qualifyName, readLoaded, shortenName } from '../../..
 import { type Links, linksScript, parseLinks } from '../../../kube/images/loaded-in-registry.ts'
 import { builtOnNode } from '../../../kube/images/loaded-on-node.ts'
 import { keepsOwnNames } from '../../../kube/manifest/built-images.ts'
+import { podSpecOf } from '../../../kube/manifest/references.ts'
 import { readBuildLog } from '../../../kube/registry/builds.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
 import { imageUsesIn, type NameConflict, systemImages } from '../../../kube/systems/images.ts'
 import { selectedApp, systemsOf } from '../../../kube/systems/system.ts'
 import { images, imagesForLab, planBuiltNames, platformOf } from '../../../roles/images/role.ts'
+import { planNodes } from '../../apps/check/resource-requests.ts'
+import { type PlannedNode, readNodes, selectNodes } from '../../apps/check/scheduling.ts'
 import { tryReadOn } from '../storage/host-data.ts'
 import { playOnHosts, readNodeSettings, registryFolderOn } from './loaded-images.ts'
 
@@ -118,15 +123,20 @@ async function nameBuilds(
   const kept = [...current, ...publishEarlierNames(run, host, links)]
   const dropped = listNamed(links).flatMap(({ name }) => (kept.includes(name) ? [] : name))
   if (wanted.length + dropped.length === 0) return
-  const onNodes = [
-    ...wanted.map(one => ({ ...one, digest: findDigest(links, one) ?? 'that of the new build' })),
+  const knownNodes = wanted.some(({ copiedFor }) => copiedFor.length > 0) ? await listKnownNodes(run) : []
+  const namesOn = (node: string) => [
+    ...wanted.map(one => ({
+      name: one.name,
+      digest: findDigest(links, one) ?? 'that of the new build',
+      needsCopy: one.copiedFor.some(object => mayRunOn(node, object, knownNodes)),
+    })),
     ...dropped.map(name => ({ name, digest: 'none', needsCopy: false })),
   ]
   // A whole `up` has given the nodes their settings by now.
   const isWhole = selectedApp(run.view(host)) === undefined
   const settingsOf = isWhole ? () => [] : await readNodeSettings(run, [...kept, ...dropped])
   const nodes = run.hosts.inGroup('cluster').filter(node => run.hosts.takesPart(node))
-  await play('Distribute built images', nodes, node => [...settingsOf(node), builtOnNode(onNodes)])
+  await play('Distribute built images', nodes, node => [...settingsOf(node), builtOnNode(namesOn(node))])
 
   const allNodes = run.reach().hostsOf('cluster')
   if (!allNodes.every(node => nodes.includes(node))) return
@@ -141,6 +151,19 @@ async function nameBuilds(
   )
   if (dropped.length > 0)
     await play('Remove unused image names', [host], () => [namesInRegistry({ folder, wanted: [], dropped })])
+}
+
+/** Each node as the inventory has it, and as the cluster does: labels and taints may have been changed with kubectl. */
+async function listKnownNodes(run: Run): Promise<readonly PlannedNode[]> {
+  const api = await run.hosts.api(cluster).catch(() => absent)
+  const live = api.is === 'present' ? await readNodes(api.state.reader).catch(() => []) : []
+  return [...planNodes(run.lab.hosts), ...live]
+}
+
+/** True for every node if that is not known: an operator places its own pods, and a label may still be missing. */
+export function mayRunOn(node: string, object: AnyObject, nodes: readonly PlannedNode[]): boolean {
+  const eligible = podSpecOf(object) ? selectNodes(object, nodes) : []
+  return eligible.length === 0 || eligible.some(({ name }) => name === node)
 }
 
 /** In a plan, a host that does not exist yet is known to have no images. */
