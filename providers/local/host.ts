@@ -1,4 +1,6 @@
 import { access, readFile } from 'node:fs/promises'
+import type { Connection } from '../../engine/connection/connection.ts'
+import { unlessAborted } from '../../engine/connection/failures.ts'
 import { sendsSshBanner, waitForSsh } from '../../engine/connection/ssh-banner.ts'
 import { AndamioError } from '../../engine/errors.ts'
 import { loopback } from '../../engine/play/run/ports.ts'
@@ -148,6 +150,7 @@ const shutdownLimitSeconds = 300
 type StopOptions = Pick<HostSpec, 'lab' | 'host' | 'stateFolder' | 'emit' | 'signal'> & {
   /** Starts the lab's uplink again: without it, a host cannot be asked to shut down. */
   readonly reconnect: () => Promise<void>
+  readonly beforeShutdown?: ((connection: Connection) => Promise<void>) | undefined
 }
 
 /** A host whose process is killed, as by a power failure. */
@@ -178,13 +181,15 @@ export function stoppedLocalHost(options: StopOptions): Resource<HostState, unde
   }
 }
 
-async function shutDown({ host, emit, signal }: StopOptions, lab: LabLayout): Promise<void> {
+async function shutDown({ host, emit, signal, beforeShutdown }: StopOptions, lab: LabLayout): Promise<void> {
   const connection = await connect({ host, signal }, lab)
   if (!connection) return
+  emit({ type: 'wait', host, what: 'its shutdown', limitSeconds: shutdownLimitSeconds, seconds: 0 })
+  // After a failure or an interrupt, systemd stops the rest.
+  if (beforeShutdown) await unlessAborted(signal, beforeShutdown(connection), () => undefined).catch(() => undefined)
   // The connection may end before the response arrives.
   await connection.exec('systemctl --no-block poweroff', { timeoutSeconds: 60 }).catch(() => undefined)
   await connection.close()
-  emit({ type: 'wait', host, what: 'its shutdown', limitSeconds: shutdownLimitSeconds, seconds: 0 })
   const timeoutError = () => new Error(`it did not shut down within ${shutdownLimitSeconds} s`)
   await pollUntil({ limitSeconds: shutdownLimitSeconds, everySeconds: 0.25, signal, timeoutError }, async () =>
     (await isHostRunning(lab.host(host))) ? notYet() : undefined,

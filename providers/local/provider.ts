@@ -1,3 +1,4 @@
+import type { Connection } from '../../engine/connection/connection.ts'
 import { sudoAdvice } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
@@ -69,6 +70,8 @@ interface LocalOptions {
   readonly ports?: Readonly<Record<string, readonly number[]>>
   /** Debian packages that this machine lacks for building the mirror. */
   readonly listBuildPackages?: () => Promise<readonly string[]>
+  /** Stops what systemd would stop too slowly, or too late. */
+  readonly beforeShutdown?: (connection: Connection) => Promise<void>
 }
 
 /**
@@ -77,7 +80,7 @@ interface LocalOptions {
  * addresses on this machine; another user's lives in namespaces, and is reached through ports on loopback.
  */
 export function localProvider(context: ProviderContext, bootFiles: BootFiles, options: LocalOptions = {}): Provider {
-  const { highPriorityGroups = [], ports = {} } = options
+  const { highPriorityGroups = [], ports = {}, beforeShutdown } = options
   const { lab, stateFolder, emit, signal } = context
   const layout = labLayout(stateFolder)
   const { subnet, clients = [], hypervisor } = lab.settings as SettingsOf<'local'>
@@ -226,7 +229,7 @@ export function localProvider(context: ProviderContext, bootFiles: BootFiles, op
       new Map(
         everyHost(layout, names).map(host => [
           host,
-          [stoppedLocalHost({ lab: lab.name, host, stateFolder, emit, signal, reconnect })],
+          [stoppedLocalHost({ lab: lab.name, host, stateFolder, emit, signal, reconnect, beforeShutdown })],
         ]),
       ),
     cutPower: () =>
