@@ -43,7 +43,7 @@ test('the API server is killed, and etcd is left to systemd', async () => {
   const host = createHost()
   const [etcd, server] = [await host.startContainer('etcd'), await host.startContainer('kube-apiserver')]
   const exits = Promise.all([etcd, server].map(child => once(child, 'exit')))
-  expect(await host.stop()).toEqual(['stop kubelet containerd'])
+  expect(await host.stop()).toEqual(['stop kubelet containerd', 'stop cri-containerd-*.scope'])
   for (const child of [etcd, server]) child.kill('SIGTERM')
   expect((await exits).map(([, signal]) => signal)).toEqual(['SIGTERM', 'SIGKILL'])
 })
