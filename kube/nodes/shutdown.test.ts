@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync, symlinkSync } from 'node:fs'
+import { readdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
 import { connectLocal } from '../../engine/connection/testing/local.ts'
@@ -13,9 +13,10 @@ import { stopContainers } from './shutdown.ts'
 
 suiteNeeds('root')
 
-/** A host whose systemctl only records its arguments. */
-function createHost() {
-  const root = writeFolder({ calls: '' })
+/** A host whose systemctl only records its arguments, and whose crictl prints `containers`. */
+function createHost(containers = '') {
+  const root = writeFolder({ calls: '', containers })
+  writeProgram(join(root, 'bin'), 'crictl', 'cat "$ROOT/containers"')
   writeProgram(join(root, 'bin'), 'systemctl', 'echo "$*" >>"$ROOT/calls"')
   return {
     root,
@@ -29,7 +30,8 @@ function createHost() {
       return child
     },
     async stop(): Promise<readonly string[]> {
-      await stopContainers(connectLocal('node', { env: { PATH: `${root}/bin:/usr/bin:/bin`, ROOT: root } }), root)
+      const connection = connectLocal('node', { env: { PATH: `${root}/bin:/usr/bin:/bin`, ROOT: root } })
+      await stopContainers(connection, () => undefined, root)
       return readFileSync(join(root, 'calls'), 'utf8').split('\n').slice(0, -1)
     },
   }
@@ -46,4 +48,20 @@ test('the API server is killed, and etcd is left to systemd', async () => {
   expect(await host.stop()).toEqual(['stop kubelet containerd', 'stop cri-containerd-*.scope'])
   for (const child of [etcd, server]) child.kill('SIGTERM')
   expect((await exits).map(([, signal]) => signal)).toEqual(['SIGTERM', 'SIGKILL'])
+})
+
+test('a container gets a grace period of more than 30 s, before any is stopped', async () => {
+  // The fields of CRI's ListContainersResponse, with the annotation of the kubelet's kuberuntime/labels.go.
+  const containers = Object.entries({ db: '120', web: '30', job: '1' }).map(([id, seconds]) => ({
+    id,
+    annotations: { 'io.kubernetes.pod.terminationGracePeriod': seconds },
+  }))
+  const host = createHost(JSON.stringify({ containers }))
+  await host.startContainer('db')
+  expect(await host.stop()).toEqual(['stop kubelet containerd', 'daemon-reload', 'stop cri-containerd-*.scope'])
+  const units = join(host.root, 'run/systemd/system')
+  expect(readdirSync(units)).toEqual(['cri-containerd-db.scope.d'])
+  expect(readFileSync(join(units, 'cri-containerd-db.scope.d/termination.conf'), 'utf8')).toBe(
+    '[Scope]\nTimeoutStopSec=120\n',
+  )
 })

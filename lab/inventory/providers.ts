@@ -65,7 +65,8 @@ async function localProvider(context: ProviderContext): Promise<Provider> {
     // The whole lab depends on the API server, and etcd loses its leadership if it is late.
     highPriorityGroups: ['control-plane', 'etcd'],
     ports: publishedPorts,
-    beforeShutdown: async connection => (await import('../../kube/nodes/shutdown.ts')).stopContainers(connection),
+    beforeShutdown: async (connection, waiting) =>
+      (await import('../../kube/nodes/shutdown.ts')).stopContainers(connection, waiting),
     async listBuildPackages() {
       if (lab.mirror || earlier.hasEarlierParts(cacheFolder, stateFolder)) return []
       const [{ listMissingPackages }, { mirrorSteps }, { findChoice }] = await Promise.all([

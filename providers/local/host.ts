@@ -147,10 +147,15 @@ async function connect({ host, signal }: Pick<HostSpec, 'host' | 'signal'>, lab:
 /** systemd waits 90 s for processes that ignore SIGTERM, and as long again for mounts. */
 const shutdownLimitSeconds = 300
 
+export type BeforeShutdown = (
+  connection: Connection,
+  waiting: (what: string, limitSeconds: number) => void,
+) => Promise<void>
+
 type StopOptions = Pick<HostSpec, 'lab' | 'host' | 'stateFolder' | 'emit' | 'signal'> & {
   /** Starts the lab's uplink again: without it, a host cannot be asked to shut down. */
   readonly reconnect: () => Promise<void>
-  readonly beforeShutdown?: ((connection: Connection) => Promise<void>) | undefined
+  readonly beforeShutdown?: BeforeShutdown | undefined
 }
 
 /** A host whose process is killed, as by a power failure. */
@@ -184,9 +189,11 @@ export function stoppedLocalHost(options: StopOptions): Resource<HostState, unde
 async function shutDown({ host, emit, signal, beforeShutdown }: StopOptions, lab: LabLayout): Promise<void> {
   const connection = await connect({ host, signal }, lab)
   if (!connection) return
-  emit({ type: 'wait', host, what: 'its shutdown', limitSeconds: shutdownLimitSeconds, seconds: 0 })
+  const waiting = (what: string, limitSeconds: number) => emit({ type: 'wait', host, what, limitSeconds, seconds: 0 })
+  waiting('its shutdown', shutdownLimitSeconds)
   // After a failure or an interrupt, systemd stops the rest.
-  if (beforeShutdown) await unlessAborted(signal, beforeShutdown(connection), () => undefined).catch(() => undefined)
+  if (beforeShutdown)
+    await unlessAborted(signal, beforeShutdown(connection, waiting), () => undefined).catch(() => undefined)
   // The connection may end before the response arrives.
   await connection.exec('systemctl --no-block poweroff', { timeoutSeconds: 60 }).catch(() => undefined)
   await connection.close()

@@ -1,4 +1,3 @@
-import type { Connection } from '../../engine/connection/connection.ts'
 import { sudoAdvice } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import type { LabHosts } from '../../engine/inventory/lab.ts'
@@ -15,7 +14,7 @@ import { hostKey, loginKey, noHostKey, noLoginKey } from '../shared/keys.ts'
 import { recreateCommand } from '../shared/recreate.ts'
 import { findNameConflict, isOrphaned, recoverRecords } from './discovery.ts'
 import { type DiskSpec, hostDisk, noHostDisk } from './disk.ts'
-import { findHost, localHost, noLocalHost, poweredOffLocalHost, stoppedLocalHost } from './host.ts'
+import { type BeforeShutdown, findHost, localHost, noLocalHost, poweredOffLocalHost, stoppedLocalHost } from './host.ts'
 import type { Hypervisor } from './host-process.ts'
 import { findChoice, findHypervisorBlocker } from './hypervisor.ts'
 import { findNamespace, isRootless } from './namespaces.ts'
@@ -71,7 +70,7 @@ interface LocalOptions {
   /** Debian packages that this machine lacks for building the mirror. */
   readonly listBuildPackages?: () => Promise<readonly string[]>
   /** Stops what systemd would stop too slowly, or too late. */
-  readonly beforeShutdown?: (connection: Connection) => Promise<void>
+  readonly beforeShutdown?: BeforeShutdown
 }
 
 /**
