@@ -10,6 +10,7 @@ import { readText } from '../../engine/state/text-file.ts'
 import { type Image, readImage } from '../registry/oci-layout.ts'
 import { loadImage } from './archive.ts'
 import { BuildCache } from './build-cache.ts'
+import type { BuildQueue } from './build-queue.ts'
 import { adaptDockerfile, buildOptions, withProgress } from './buildah.ts'
 import { compressLayers } from './compress.ts'
 import { buildContext, type ImageBuild, type ImageContext, isBundled, isDefinedByTag } from './context.ts'
@@ -33,6 +34,8 @@ export interface BuildEnvironment {
   readonly baseFolder?: (base: BaseImage) => Promise<string | undefined>
   /** Images that were built before. */
   readonly cache?: ImageCache
+  /** For callers that ask for several images at once. */
+  readonly queue?: BuildQueue
   /** Folder of the build cache, so that an edit repeats only the instructions that it affects. */
   readonly layerFolder?: string
   readonly registries?: PullOptions['registries']
@@ -62,23 +65,31 @@ export async function withBuiltImage(
   if (cached) return use(cached)
   const folder = await createBuildFolder()
   try {
-    const { cache, signal } = environment
-    const lastLayer = cache && findLastLayer(context)
-    const edited = lastLayer && !context.noCache ? await replaceLastLayer(lastLayer, cache, folder) : undefined
-    const uncompressed =
-      edited ??
-      (await (context.saved ? loadImage(context.saved, folder, signal) : buildImage(context, folder, environment)))
-    const image = await compressLayers(uncompressed, folder, signal)
-    noteIfMixed(context)
-    const isCurrent = !isMixed(context)
-    if (!isCurrent) await pause(noticeEditMs, undefined, { signal })
-    // A failure to cache the image, as on a full disk, must not fail the build.
-    for (const key of [isCurrent && context, lastLayer?.key])
-      if (key) await cache?.save(key, image).catch(() => undefined)
-    await use(image)
+    // A build that this one needs runs within its turn.
+    const { queue, ...inTurn } = environment
+    const build = async () => (await findCached(context, inTurn)) ?? buildAndCache(context, folder, inTurn)
+    await use(await (queue ? queue.run(context, build) : build()))
   } finally {
     await removeStore(folder)
   }
+}
+
+async function buildAndCache(context: ImageContext, folder: string, environment: BuildEnvironment): Promise<Image> {
+  const { cache, signal } = environment
+  signal?.throwIfAborted()
+  const lastLayer = cache && findLastLayer(context)
+  const edited = lastLayer && !context.noCache ? await replaceLastLayer(lastLayer, cache, folder) : undefined
+  const uncompressed =
+    edited ??
+    (await (context.saved ? loadImage(context.saved, folder, signal) : buildImage(context, folder, environment)))
+  const image = await compressLayers(uncompressed, folder, signal)
+  noteIfMixed(context)
+  const isCurrent = !isMixed(context)
+  if (!isCurrent) await pause(noticeEditMs, undefined, { signal })
+  // A failure to cache the image, as on a full disk, must not fail the build.
+  for (const key of [isCurrent && context, lastLayer?.key])
+    if (key) await cache?.save(key, image).catch(() => undefined)
+  return image
 }
 
 /** Several apps may build the same sources, each under its own name. */

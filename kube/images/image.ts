@@ -1,3 +1,4 @@
+import pLimit from 'p-limit'
 import { AndamioError } from '../../engine/errors.ts'
 import type { Late } from '../../engine/resource/late.ts'
 import type { ApiTarget } from '../../engine/resource/probe.ts'
@@ -19,13 +20,15 @@ interface ImageState {
 
 /**
  * An image in its registry. The tag is a hash of the sources, so an existing tag needs no check. The image is built
- * on this machine, unless `buildInLab` has built and pushed it.
+ * on this machine, unless `buildInLab` has built and pushed it. Images that share `inTurn` are pushed one at a time,
+ * so that each can mount the layers of those before it.
  */
 export function image(
   context: ImageContext,
   imageRegistry = labImageRegistry,
   environment?: Late<BuildEnvironment>,
   buildInLab?: () => Promise<boolean> | undefined,
+  inTurn = pLimit(1),
 ): Resource<ImageState, RegistryWriter> {
   const { name, tag } = context
   return {
@@ -44,7 +47,7 @@ export function image(
       if (!context.saved && (await buildInLab?.())) return
       async function inspectAndPush(built: Image): Promise<void> {
         await imageRegistry.inspect?.(context, built)
-        await push(on, context, built, imageRegistry)
+        await inTurn(() => push(on, context, built, imageRegistry))
       }
       await withBuiltImage(context, inspectAndPush, environment?.value)
     },

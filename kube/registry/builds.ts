@@ -3,6 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import pLimit from 'p-limit'
 import * as z from 'zod'
 import { readPrivateJson, writePrivateFile } from '../../engine/pki/authority.ts'
 import { defineFact } from '../../engine/play/roles/fact.ts'
@@ -52,10 +53,14 @@ export const readBuildLog = async (stateFolder: string): Promise<BuildLog> =>
     backups: {},
   }
 
-export async function updateBuildLog(stateFolder: string, change: (log: BuildLog) => Partial<BuildLog>): Promise<void> {
-  const log = await readBuildLog(stateFolder)
-  await writePrivateFile(fileIn(stateFolder), `${JSON.stringify({ ...log, ...change(log) }, undefined, 2)}\n`)
-}
+/** Two updates at once would lose one of them. */
+const inTurn = pLimit(1)
+
+export const updateBuildLog = (stateFolder: string, change: (log: BuildLog) => Partial<BuildLog>): Promise<void> =>
+  inTurn(async () => {
+    const log = await readBuildLog(stateFolder)
+    await writePrivateFile(fileIn(stateFolder), `${JSON.stringify({ ...log, ...change(log) }, undefined, 2)}\n`)
+  })
 
 export const recordBuild = (stateFolder: string, build: Build): Promise<void> =>
   updateBuildLog(stateFolder, log => ({

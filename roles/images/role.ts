@@ -1,5 +1,6 @@
 import { relative, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import pLimit from 'p-limit'
 import { AndamioError } from '../../engine/errors.ts'
 import { commandFor } from '../../engine/inventory/command-for.ts'
 import { defineFact } from '../../engine/play/roles/fact.ts'
@@ -49,18 +50,32 @@ export const images = defineRole({
     const imageRegistry = selectImageRegistry(vars, () => view.lab.fact(secretRulesFact).value ?? noSecretRules)
     const environment = view.lab.fact(buildEnvironmentFact)
     const buildInLab = view.lab.fact(builderFact)
+    // This machine builds side by side. The builder host has memory for one build, and the registry takes one push.
+    const inTurn = pLimit(1)
+    const throwIfInterrupted = () => environment.value?.signal?.throwIfAborted()
+    async function buildOnHost(context: ImageContext): Promise<boolean> {
+      const build = buildInLab.value
+      if (!build) return false
+      return inTurn(() => {
+        throwIfInterrupted()
+        return build(context, vars, view.host)
+      })
+    }
     return allImages(view).map((context): ReturnType<typeof image> => {
-      const resource = image(context, imageRegistry, environment, () => buildInLab.value?.(context, vars, view.host))
+      const resource = image(context, imageRegistry, environment, () => buildOnHost(context), inTurn)
       return {
         ...resource,
+        batch: 'images',
         async apply(on, ...rest) {
           if (context.currentTag && !(await environment.value?.cache?.find(context)))
             throw lostImageError(view, context)
           try {
             await resource.apply(on, ...rest)
           } catch (error) {
+            // An interrupt ends all builds, and none of them has failed.
+            throwIfInterrupted()
             if (imageRegistry === labImageRegistry && hasCode(error, 'push-failed', 'builder-disk-full'))
-              await view.lab.fact(uploadRemovalFact).value?.()
+              await inTurn(() => view.lab.fact(uploadRemovalFact).value?.())
             throw error
           }
           await on.record?.({ ...context, isMixed: isMixed(context) })

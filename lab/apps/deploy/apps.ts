@@ -1,5 +1,6 @@
 import { usageError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
+import { failureOf } from '../../../engine/play/ending/stop.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { refOf } from '../../../kube/api/objects.ts'
@@ -65,6 +66,18 @@ export const buildAhead = (): Step =>
       const missing = allImages(view).filter(image => !environment.cache?.has(image))
       // Request the lease early. The push requests it again, and reports a refusal.
       if (missing.length > 0) run.lease?.permit().catch(() => undefined)
-      for (const image of missing) await withBuiltImage(image, async () => undefined, environment)
+      const builds = await Promise.allSettled(
+        missing.map(one => withBuiltImage(one, async () => undefined, environment)),
+      )
+      const errors = [...new Set(builds.flatMap(build => (build.status === 'rejected' ? [build.reason] : [])))]
+      if (errors.length === 0) return
+      if (!run.signal.aborted) for (const error of errors.slice(1)) run.ending.warn(describeOtherFailure(error))
+      throw errors[0]
     },
   })
+
+/** A step ends with one error. */
+function describeOtherFailure(error: unknown): string {
+  const { place, message, cause, stderr = [] } = failureOf(error)
+  return [['Another build has failed too', place, message, cause].filter(Boolean).join(': '), ...stderr].join('\n')
+}

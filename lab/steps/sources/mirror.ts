@@ -16,6 +16,7 @@ import { onOperator, present, type Resource } from '../../../engine/resource/res
 import { cacheFolder } from '../../../engine/state/folders.ts'
 import { expandHome } from '../../../engine/state/home.ts'
 import { type BuildEnvironment, buildEnvironmentFact, buildsFor, withBuiltImage } from '../../../kube/images/build.ts'
+import { BuildQueue } from '../../../kube/images/build-queue.ts'
 import { type ImageContext, imageContext } from '../../../kube/images/context.ts'
 import { crdsFileIn, downloadCrds, gatewayCrdsFact, readCrds } from '../../../kube/manifest/gateway/crds.ts'
 import { labRegistry } from '../../../kube/registry/identity.ts'
@@ -332,6 +333,7 @@ export function buildEnvironmentOf(
     emit,
     signal,
     cache: imageCacheOf(lab.source),
+    queue: new BuildQueue(),
     layerFolder: join(cacheFolder(), 'layers', lab.source),
     registries: () => (run.view ? readAccess(run.view(sharedTarget)).registries : {}),
     ...(lab.source === 'mirror' && {
