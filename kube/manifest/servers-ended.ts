@@ -97,17 +97,37 @@ function serversEnded(
   }
 }
 
-/** The brokers of an app, with the Deployments that call them. */
-export function findBrokers(catalog: Catalog, app: string): Calls {
+function findCallsOfBrokers(catalog: Catalog, app: string): Calls {
   const objects = catalog.objects.filter(({ bundle }) => bundle.name === app)
-  const calls = findCalls(objects, catalog, ({ object }) => fieldAt(object, brokerAnnotation) !== undefined)
-  return { ...calls, callers: calls.callers.filter(({ ref }) => ref.kind === 'Deployment') }
+  return findCalls(objects, catalog, ({ object }) => fieldAt(object, brokerAnnotation) !== undefined)
 }
 
-/** For a restart of the app, after which its manifests are applied. Empty unless it has a broker. */
-export function endServers(catalog: Catalog, app: string): readonly AnyResource[] {
+const isDeployment = ({ ref }: Declared): boolean => ref.kind === 'Deployment'
+
+/** The brokers of an app, with the Deployments that call them. */
+export function findBrokers(catalog: Catalog, app: string): Calls {
+  const calls = findCallsOfBrokers(catalog, app)
+  return { ...calls, callers: calls.callers.filter(isDeployment) }
+}
+
+const brokersOf = (app: string): string => `brokers of ${app}`
+
+/**
+ * For a restart of the app, after which its manifests are applied. `deletePods` gets the workloads whose pods it leaves
+ * out. No new broker may start beside an old server, so their grace periods overlap only if its Deployment goes too.
+ */
+export function endApp(
+  catalog: Catalog,
+  app: string,
+  deletePods: (ended: readonly Declared[]) => AnyResource,
+): readonly AnyResource[] {
   const calls = findBrokers(catalog, app)
-  return calls.callers.length > 0 ? [serversEnded(app, calls, catalog, true)] : []
+  if (calls.callers.length === 0) return [deletePods([])]
+  const servers = serversEnded(app, calls, catalog, true)
+  const all = [...calls.called, ...findCallsOfBrokers(catalog, app).callers]
+  if (!all.every(isDeployment)) return [servers, deletePods([])]
+  const brokers = serversEnded(brokersOf(app), { callers: calls.called, called: [] }, catalog, true)
+  return [servers, brokers, { ...deletePods(all), asksEarly: true as const }].map(one => ({ ...one, batch: 'restart' }))
 }
 
 /** Adds the end of each app's servers before its brokers, and plans the servers' manifests as new objects after it. */
@@ -120,11 +140,14 @@ export function withServersEnded(resources: readonly AnyResource[], catalog: Cat
     const firstBroker = list.findIndex(isOf(calls.called))
     if (callers.length === 0 || firstBroker < 0 || list.findIndex(isOf(callers)) < firstBroker) return list
     const ended = { ...serversEnded(bundle.name, calls, catalog), system: bundle.system }
-    const asNew = (resource: AnyResource): AnyResource => ({
+    const asNewAfter = (id: string, resource: AnyResource): AnyResource => ({
       ...resource,
-      after: [...(resource.after ?? []), { kind: ended.kind, id: ended.id }],
-      diff: (current, will) => resource.diff(will.change(ended) ? absent : current, will),
+      after: [...(resource.after ?? []), { kind: ended.kind, id }],
+      diff: (current, will) => resource.diff(will.change({ kind: ended.kind, id }) ? absent : current, will),
     })
-    return list.map(resource => (isOf(callers)(resource) ? asNew(resource) : resource)).toSpliced(firstBroker, 0, ended)
+    return list
+      .map(resource => (isOf(callers)(resource) ? asNewAfter(ended.id, resource) : resource))
+      .map(resource => (isOf(calls.called)(resource) ? asNewAfter(brokersOf(bundle.name), resource) : resource))
+      .toSpliced(firstBroker, 0, ended)
   }, resources)
 }

@@ -14,10 +14,13 @@ import { createRun } from '../../engine/play/testing/runs.ts'
 import type { Found } from '../../engine/provider/provider.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
+import { type AnyObject, type Pod, refOf } from '../../kube/api/objects.ts'
+import { podsOfWorkload } from '../../kube/manifest/diagnosis.ts'
 import { objectOf, withMetadata } from '../../kube/manifest/testing/objects.ts'
 import { credentialsFact } from '../../kube/systems/credentials.ts'
 import { systemsFact } from '../../kube/systems/system.ts'
 import { readApps } from '../../lab/apps/read/app.ts'
+import { deletePods } from '../../lab/commands/restart/restart.ts'
 import { retire } from '../../lab/steps/hosts/retire.ts'
 import { manifests } from '../../roles/manifests/role.ts'
 import probe from '../../systems/probe/system.ts'
@@ -49,7 +52,14 @@ const running = (address: string, from = address): Found => ({
 })
 
 /** The end of `up`; this machine is every host. Returns its changes, losses and failures. */
-async function up(options: { check?: boolean; yes?: boolean } = {}): Promise<readonly string[]> {
+async function up({
+  restarts,
+  ...options
+}: {
+  check?: boolean
+  yes?: boolean
+  restarts?: boolean
+} = {}): Promise<readonly string[]> {
   writeFiles(folder, { 'volume.yaml': volumeText.replace('/mnt/nfs-share', lab.path), [`export${lab.path}/file`]: '' })
   const hosts = labOf(['cp', 'nfs'], { 'control-plane': ['cp'], workers: ['cp'], cluster: ['cp'], storage: ['nfs'] })
   const replace = {
@@ -88,7 +98,7 @@ async function up(options: { check?: boolean; yes?: boolean } = {}): Promise<rea
   run.hosts.api = async () => present({ reader: api, writerFor: () => api } as never)
   await run.hosts.find()
   try {
-    await retire().perform(run)
+    await (restarts ? deletePods('practica') : retire()).perform(run)
     await playRoles(run, 'apply', 'cluster', false, [manifests])
   } catch (error) {
     if (error instanceof AndamioError) log.push(`failed: ${JSON.stringify(error.failure)}`)
@@ -141,6 +151,22 @@ step('a new public address reaches the servers, after a new broker has forgotten
   ])
   expect(await applyAsPlanned()).toEqual([])
   await expectCommand('127.0.0.11')
+})
+
+step('a restart ends broker and servers together, and starts no broker beside an old server', async () => {
+  const broker = refOf(inDefault('Deployment', 'broker-deployment', 'apps/v1'))
+  const plan = await up({ restarts: true, check: true })
+  const [pod] = await podsOfWorkload(api, (await api.get(refOf(servers))) as AnyObject)
+  const slow = refOf(pod as Pod)
+  await api.patch(slow, { metadata: { finalizers: ['a.test/slow'] } })
+  const restart = up({ restarts: true, yes: true })
+  try {
+    await expect.poll(() => api.find(broker), { timeout: 60_000 }).toBeUndefined()
+  } finally {
+    await api.patch(slow, { metadata: { finalizers: null } })
+  }
+  expect((await restart).toSorted()).toEqual(plan.toSorted())
+  expect(await up()).toEqual([])
 })
 
 step('a new address of the storage host is no loss', async () => {

@@ -5,14 +5,15 @@ import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { cluster } from '../../../kube/api/cluster.ts'
 import { kindOf } from '../../../kube/api/kinds.ts'
-import type { AnyObject, Pod } from '../../../kube/api/objects.ts'
+import { type AnyObject, type Pod, showRef } from '../../../kube/api/objects.ts'
 import type { ClusterReader } from '../../../kube/api/reader.ts'
 import { findOwner, findUnlabelled } from '../../../kube/manifest/adoption.ts'
-import type { Catalog } from '../../../kube/manifest/catalog.ts'
+import type { Catalog, Declared } from '../../../kube/manifest/catalog.ts'
 import { podsOfWorkload } from '../../../kube/manifest/diagnosis.ts'
 import { isLabelledByUs, ownerLabel, ownerOf } from '../../../kube/manifest/ownership.ts'
 import { podsDeleted } from '../../../kube/manifest/pods-deleted.ts'
-import { endServers } from '../../../kube/manifest/servers-ended.ts'
+import { endApp } from '../../../kube/manifest/servers-ended.ts'
+import { showWorkload } from '../../../kube/nodes/data.ts'
 import { labObjects, manifests } from '../../../roles/manifests/role.ts'
 import { askToAdopt } from '../../apps/deploy/adoption.ts'
 import { chosenSystems } from '../../inventory/lab-systems.ts'
@@ -44,13 +45,14 @@ export const deletePods = (name: string): Step =>
       const folders = chosenSystems(run, name).flatMap(({ use }) => use.manifests ?? [name])
       const owners = new Set(folders.map(folder => ownerOf(run.lab.name, folder)))
       const catalog = run.lab.apps?.[name] && labObjects(run.view(cluster.name))
-      const resources = [
-        ...(catalog ? endServers(catalog, name) : []),
-        podsDeleted(name, async reader => [
-          ...(await podsOf(reader, [...owners])),
-          ...(catalog ? await findPodsFromKubectl(reader, catalog, name) : []),
-        ]),
-      ]
+      const deleteExcept = (ended: readonly Declared[]) =>
+        podsDeleted(name, async reader =>
+          [
+            ...(await podsOf(reader, [...owners])),
+            ...(catalog ? await findPodsFromKubectl(reader, catalog, name) : []),
+          ].filter(pod => !ended.some(({ ref }) => showRef(ref) === showWorkload(pod))),
+        )
+      const resources = catalog ? endApp(catalog, name, deleteExcept) : [deleteExcept([])]
       await playList(run, title, cluster.name, false, async () =>
         resources.map(resource => ({ resource, role: 'manifests' })),
       )
