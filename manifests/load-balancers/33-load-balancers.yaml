@@ -176,6 +176,10 @@ spec:
             - -node-name=$(NODE)
             - -pod-name=$(POD)
             - -port=0
+<% if (it.loadBalancers.hasOnlyControlPlanes) { -%>
+            # kubeadm labels a control plane so that it announces no address.
+            - -ignore-exclude-lb
+<% } -%>
             # The speakers notice within seconds when one of them is lost; the cluster needs most of a minute.
             - -ml-bindaddr=$(ADDRESS)
             - -ml-labels=app=speaker

@@ -16,7 +16,8 @@ export default defineSystem({
     const { lab } = view
     if (!installed && view.requiredBy.length === 0 && !servesApps(addresses, view)) return undefined
     if (addresses !== '' && !isRange(addresses)) throw invalidRangeError(addresses)
-    const [master = ''] = lab.hostsOf('control-plane')
+    const controlPlanes = lab.hostsOf('control-plane')
+    const [master = ''] = controlPlanes
     function poolFor(address: string): string {
       const range = addresses || defaultRangeFor(address)
       const parts = withoutAddresses(
@@ -29,7 +30,11 @@ export default defineSystem({
     return {
       images: ['load-balancers/controller', 'load-balancers/speaker', 'toolbox'],
       manifests: ['load-balancers'],
-      data: { addresses: lab.addressOf(master).map(poolFor), isAnnounced: isAnnounced(addresses, lab) },
+      data: {
+        addresses: lab.addressOf(master).map(poolFor),
+        isAnnounced: isAnnounced(addresses, lab),
+        hasOnlyControlPlanes: lab.hostsOf('workers').every(host => controlPlanes.includes(host)),
+      },
       credentials: { certificate: [], tokens: ['speakers'] },
       needs: { workers: 1 },
       // An app's LoadBalancer still works on EC2, at a node's address.
