@@ -4,7 +4,9 @@ import type { HostFieldsOf } from '../engine/inventory/provider-fields.ts'
 import { type DebianRelease, debianReleases, releaseOf } from '../engine/provider/apt-sources.ts'
 import { apt, aptKeys, localRepositories } from './apt.ts'
 import { buildImage, type DebianImage, imageInputs, imagePackages } from './debian-image.ts'
+import { registry } from './registry.ts'
 import type { MirrorStep } from './step.ts'
+import { unpackImages, unpackInputs } from './unpacked-images.ts'
 
 const folderOf = (name: string): string => fileURLToPath(new URL(`./${name}-image/`, import.meta.url))
 
@@ -12,14 +14,14 @@ const folderOf = (name: string): string => fileURLToPath(new URL(`./${name}-imag
 const flavours = {
   base: { has: 'a cloud user', coldSeconds: 40 },
   cloud: { has: 'cloud-init', coldSeconds: 50 },
-  lab: { has: 'the packages of a cluster', coldSeconds: 50 },
+  lab: { has: 'the packages and images of a cluster', coldSeconds: 65 },
 } as const
 
 /**
  * - `base`: Debian as in a cloud image, without anything that a role installs.
  * - `cloud`: with cloud-init, for hosts that configure themselves as in a cloud.
  * - `lab`: with the packages that the roles of a lab install, so that not every host has to install them. They are
- *   neither configured nor started.
+ *   neither configured nor started. The cluster's container images lie beside the disk image: see unpacked-images.ts.
  */
 export type ImageFlavour = keyof typeof flavours
 
@@ -36,13 +38,17 @@ function imageStep(release: DebianRelease, flavour: ImageFlavour): MirrorStep {
   return {
     name: ['host-image', ...suffixes].join('-'),
     summary: `base disk of local hosts: Debian ${debianReleases[release]} with systemd, sshd and ${has}`,
-    needs: hasClusterPackages ? [apt, aptKeys] : [],
+    needs: hasClusterPackages ? [apt, aptKeys, registry] : [],
     debianPackages: imagePackages,
     needsPlainPath: hasClusterPackages,
     fromDebian: true,
     coldSeconds,
-    inputs: () => imageInputs(image),
-    build: async work => buildImage(image, work, hasClusterPackages ? await localRepositories(work, release) : ''),
+    inputs: async () => [...(await imageInputs(image)), ...(hasClusterPackages ? await unpackInputs() : [])],
+    async build(work) {
+      if (!hasClusterPackages) return buildImage(image, work)
+      await buildImage(image, work, await localRepositories(work, release))
+      await unpackImages(work)
+    },
   }
 }
 

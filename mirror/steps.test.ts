@@ -49,10 +49,11 @@ async function listRebuilt(steps: readonly MirrorStep[]): Promise<readonly strin
 }
 
 test('another version of Kubernetes changes only the parts that contain it, and has what its upgrade pulls', async () => {
-  const versioned = ['go-coredns', 'go-etcd', 'go-kubernetes', 'apt', 'host-image-lab']
-  expect(await listRebuilt(stepsForVersion('1.36.8', mirrorSteps))).toEqual([...versioned, 'registry'])
+  const versioned = ['go-coredns', 'go-etcd', 'go-kubernetes', 'apt']
+  const withImages = ['registry', 'host-image-lab']
+  expect(await listRebuilt(stepsForVersion('1.36.8', mirrorSteps))).toEqual([...versioned, ...withImages])
   const upgrade = ['go-coredns-1-14-2', 'go-etcd-3-6-17']
-  expect(await listRebuilt(stepsForVersion('1.37.4', mirrorSteps))).toEqual([...versioned, ...upgrade, 'registry'])
+  expect(await listRebuilt(stepsForVersion('1.37.4', mirrorSteps))).toEqual([...versioned, ...upgrade, ...withImages])
 })
 
 test('a lab that has its registry builds nothing for an upgrade that is over', () => {

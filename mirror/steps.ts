@@ -23,8 +23,8 @@ export const mirrorSteps: readonly MirrorStep[] = withUpgradeSteps([
   imagePrograms,
   registryProgram,
   apt,
-  hostImages.bookworm.lab,
   registry,
+  hostImages.bookworm.lab,
   haproxySteps.bookworm,
 ])
 

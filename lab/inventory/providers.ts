@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import type { InventoryHost } from '../../engine/inventory/lab.ts'
 import type { ProviderName } from '../../engine/inventory/provider-fields.ts'
 import type { Provider, ProviderContext } from '../../engine/provider/provider.ts'
+import { present } from '../../engine/resource/resource.ts'
 import type { AnySystem } from '../../kube/systems/system.ts'
 import type { MirrorStep } from '../../mirror/step.ts'
 
@@ -40,6 +41,7 @@ async function localProvider(context: ProviderContext): Promise<Provider> {
     { kernel },
     { qemuKernel },
     { flavourOf, hostImageOf },
+    { findImageCommands, imageSetOf, predictImages },
   ] = await Promise.all([
     import('../../providers/local/provider.ts'),
     import('../../mirror/lab-parts.ts'),
@@ -48,12 +50,18 @@ async function localProvider(context: ProviderContext): Promise<Provider> {
     import('../../mirror/kernel.ts'),
     import('../../mirror/qemu-kernel.ts'),
     import('../../mirror/host-image.ts'),
+    import('../../mirror/unpacked-images.ts'),
   ])
   const { lab, cacheFolder, stateFolder } = context
   const folderOf = (step: MirrorStep) => partFolder(cacheFolder, stateFolder, step)
+  const setOf = (host: InventoryHost) => (flavourOf(lab, host) === 'lab' ? imageSetOf(host) : undefined)
   const imageOf = (host: InventoryHost) => ({
     flavour: flavourOf(lab, host),
     path: async () => join(await folderOf(hostImageOf(lab, host)), 'image.ext4'),
+    async findAdditions() {
+      const set = setOf(host)
+      return set && findImageCommands(await folderOf(hostImageOf(lab, host)), set)
+    },
     setsUpJournal: async () => !earlier.imageLacksJournal(await folderOf(hostImageOf(lab, host))),
   })
   const bootFiles = {
@@ -85,7 +93,15 @@ async function localProvider(context: ProviderContext): Promise<Provider> {
       return listMissingPackages(cacheFolder, steps, lab.source === 'mirror' ? ['buildah'] : [])
     },
   })
-  return { ...provider, pristine: (...probe) => withImageVersions(stateFolder, provider.pristine(...probe)) }
+  return {
+    ...provider,
+    pristine(name, kind, id) {
+      const host = kind === 'images-pulled' ? lab.hosts.find(one => one.name === name) : undefined
+      const set = host && setOf(host)
+      if (host && set) return present(predictImages(context, hostImageOf(lab, host), set))
+      return withImageVersions(stateFolder, provider.pristine(name, kind, id))
+    },
+  }
 }
 
 async function dockerProvider(context: ProviderContext): Promise<Provider> {

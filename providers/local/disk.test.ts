@@ -1,12 +1,14 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, open, readdir, readFile, stat, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { beforeEach, expect, it, vi } from 'vitest'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { Late } from '../../engine/resource/late.ts'
 import { absent, present } from '../../engine/resource/resource.ts'
+import { sh } from '../../engine/shell/sh.ts'
 import { labLayout } from '../../engine/state/layout.ts'
-import { suiteNeeds } from '../../engine/testing/needs.ts'
+import { needs, suiteNeeds } from '../../engine/testing/needs.ts'
 import { useEmptyFolder } from '../../engine/testing/scratch.ts'
+import { runLocalScript } from './command.ts'
 import { hostDisk, noHostDisk } from './disk.ts'
 
 suiteNeeds('linux')
@@ -93,4 +95,26 @@ it('removes a disk and an incomplete copy', async () => {
   await writeFile(`${layout.disk}.new`, 'x')
   await noHostDisk('cp', layout).apply(undefined, absent)
   expect(await readdir(layout.folder)).toEqual([])
+})
+
+describe.runIf(needs('/sbin/debugfs'))('with additions', () => {
+  async function create(commands: string): Promise<void> {
+    const file = join(folder, 'commands')
+    await Promise.all([writeFile(file, commands), writeFile(join(folder, 'layer'), 'unpacked')])
+    await runLocalScript('mkfs', sh`mkfs.ext4 -q ${image}`)
+    await hostDisk({ host: 'cp', layout, image, findAdditions: async () => file }).apply(undefined, absent)
+  }
+  const read = (disk: string) => runLocalScript('debugfs', sh`debugfs -R 'cat added' ${disk}`)
+
+  it('writes them to the copy, and not to the image', async () => {
+    await create('write layer added\n')
+    expect([await read(layout.disk), await read(image)]).toEqual(['unpacked', ''])
+  })
+
+  it('leaves no disk if one of them fails', async () => {
+    await expect(create('write missing added\nwrite layer other\n')).rejects.toMatchObject({
+      failure: { stderr: expect.arrayContaining([expect.stringContaining('No such file')]) },
+    })
+    expect(await readdir(layout.folder)).toEqual([])
+  })
 })

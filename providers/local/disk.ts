@@ -1,4 +1,5 @@
 import { mkdir, stat, truncate } from 'node:fs/promises'
+import { dirname } from 'node:path'
 import { type Eventual, Late } from '../../engine/resource/late.ts'
 import { type Answer, absent, onOperator, present, type Resource } from '../../engine/resource/resource.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
@@ -13,12 +14,14 @@ export interface DiskSpec {
   readonly host: string
   readonly layout: HostLayout
   readonly image: Eventual<string> | (() => Promise<string>)
+  /** Finds a file of debugfs commands that add files to the copy. They run in the file's folder. */
+  readonly findAdditions?: (() => Promise<string | undefined>) | undefined
   /** `20G`: the disk is enlarged to this size if it is smaller. */
   readonly size?: string
 }
 
 /** A host's disk: a copy of the base image, made once and never replaced. It grows only while the host is stopped. */
-export function hostDisk({ host, layout, image, size }: DiskSpec): Resource<DiskState, undefined> {
+export function hostDisk({ host, layout, image, findAdditions, size }: DiskSpec): Resource<DiskState, undefined> {
   return {
     kind: 'host-disk',
     id: host,
@@ -37,18 +40,29 @@ export function hostDisk({ host, layout, image, size }: DiskSpec): Resource<Disk
       await mkdir(layout.folder, { recursive: true, mode: 0o700 })
       const path = typeof image === 'function' ? await image() : image
       const from = path instanceof Late ? path.now() : path
+      const additions = await findAdditions?.()
       const script = sh`umask 077
 ${raw(lockFolderScript(layout))}
 rm -f -- ${layout.disk}.new*
 if [ -e ${layout.disk} ]; then exit 0; fi
 copy=${layout.disk}.new.$$
 cp --sparse=always --reflink=auto ${from} "$copy"
+${raw(additions ? addFilesScript(additions) : '')}
 ${raw(size ? sh`truncate --size=${`>${size}`} "$copy"` : '')}
 mv "$copy" ${layout.disk}`
       await runLocalScript(`copying the base image for ${host}`, script, { timeoutSeconds: 600 + lockWaitSeconds })
     },
   }
 }
+
+/**
+ * debugfs exits 0 after a failed command, so anything but its version on stderr counts as a failure. It gets the disk as a
+ * descriptor, because it reads options from a `?` in a path.
+ */
+const addFilesScript = (commands: string): string => sh`
+said=$(exec 8<>"$copy"; cd ${dirname(commands)}; debugfs -w -f ${commands} /dev/fd/8 2>&1 >/dev/null) || said="$said
+debugfs has failed"
+if printf '%s\n' "$said" | grep -v '^debugfs [0-9]' >&2; then rm "$copy"; exit 1; fi`
 
 export function noHostDisk(host: string, layout: HostLayout): Resource<DiskState, undefined> {
   return {

@@ -28,6 +28,7 @@ const programs: Readonly<Record<string, string>> = {
   ethtool: 'ethtool',
   sysctl: 'procps',
   flock: 'util-linux',
+  debugfs: 'e2fsprogs',
 }
 
 const rootlessPrograms = {

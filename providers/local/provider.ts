@@ -56,6 +56,7 @@ export interface BootFiles {
 export interface HostImage {
   /** Path of an ext4 file system. */
   readonly path: DiskSpec['image']
+  readonly findAdditions?: DiskSpec['findAdditions']
   /** `cloud` has cloud-init. For the others, pristine.ts has the probe results of the first boot. */
   readonly flavour: RecordedImage | 'cloud'
   /** Whether the image makes the journal persistent by itself. If not, kernel arguments do so at the first boot. */
@@ -202,6 +203,7 @@ export function localProvider(context: ProviderContext, bootFiles: BootFiles, op
               host: name,
               layout: layout.host(name),
               image: imageOf(name).path,
+              findAdditions: imageOf(name).findAdditions,
               ...(disk ? { size: disk } : {}),
             }),
             localHost({
