@@ -84,6 +84,22 @@ describe('the critical path', () => {
     expect(pathOf(runs.left())).toEqual(['store store: directory /srv', 'store store: apt-packages store-server'])
   })
 
+  it('covers the whole run with the plays that wait outside any resource', () => {
+    const script = begun()
+    end(script, 3, 'one', 'a', 'first', 2)
+    script.emit({ type: 'play.end', play: 'one', seconds: 2 })
+    script.at(9).emit({ type: 'play.end', play: 'wait', seconds: 6 })
+    end(script, 10, 'two', 'a', 'second', 1)
+    script.emit({ type: 'play.end', play: 'two', seconds: 1 })
+    const path = timelineOf(script.events).wholePath()
+    expect(path.map(({ what, start, end }) => [what, start, end])).toEqual([
+      ['before the play "one"', 0, 1],
+      ['step first', 1, 3],
+      ['wait', 3, 9],
+      ['step second', 9, 10],
+    ])
+  })
+
   it('is empty if nothing took time', () => {
     expect(pathOf([])).toEqual([])
   })

@@ -99,6 +99,31 @@ export class Timeline {
     return path
   }
 
+  /** The critical path, and the time between its steps under the names of the plays that ran then. Covers the whole run. */
+  wholePath(): readonly Span[] {
+    const whole: Span[] = []
+    let reached = 0
+    for (const span of this.criticalPath()) {
+      whole.push(...this.#explainGap(reached, span.start), { ...span, start: Math.max(span.start, reached) })
+      reached = Math.max(reached, span.end)
+    }
+    return [...whole, ...this.#explainGap(reached, this.seconds)].filter(({ start, end }) => end > start)
+  }
+
+  /** Of several plays, names the one that began last. */
+  #explainGap(start: number, end: number): readonly Span[] {
+    if (end <= start) return []
+    const later = this.plays.filter(play => play.end > start).sort((a, b) => a.start - b.start)
+    const running = later.findLast(play => play.start <= start)
+    const next = later.find(play => play.start > start)
+    const until = Math.min(end, running?.end ?? end, next?.start ?? end)
+    const what = running?.play ?? (next ? `before the play "${next.play}"` : 'after the last play')
+    return [
+      { lane: '', what, play: running?.play ?? '', outcome: 'ok', start, end: until },
+      ...this.#explainGap(until, end),
+    ]
+  }
+
   #waitedFor(span: Span, byEnd: readonly Span[]): Span | undefined {
     const { lane, start } = span
     const before = byEnd.filter(other => other !== span && other.end <= start + TOLERANCE && other.start < start)
@@ -138,7 +163,7 @@ function startupLines(
 export function profileLines(timeline: Timeline, display: Pick<LineOptions, 'style' | 'columns'>): readonly string[] {
   const { style, columns } = display
   const laneWidth = Math.max(4, ...timeline.lanes.map(lane => lane.length))
-  const line = ({ lane, what, start, end }: Span) => {
+  const line = ({ lane, what, start, end }: Omit<Span, 'play' | 'outcome'>) => {
     const time = duration(end - start).padStart(12)
     return `  ${time}  ${lane.padEnd(laneWidth)}  ${clip(what, Math.max(20, columns() - laneWidth - 20))}`
   }
@@ -149,8 +174,10 @@ export function profileLines(timeline: Timeline, display: Pick<LineOptions, 'sty
   const before = startupLines(timeline.startup, display)
   if (slowest.length === 0)
     return [...before, '', heading('SLOWEST', display), style.dim('  Every step took less than 0.1 s.')]
-  const path = timeline.criticalPath()
-  const pathSeconds = path.reduce((sum, span) => sum + span.end - span.start, 0)
+  const isLong = (span: Span): boolean => isNoticeable(span) && span.end - span.start >= timeline.seconds / 200
+  const path = timeline.wholePath()
+  const short = path.filter(span => !isLong(span))
+  const rest = { start: 0, end: short.reduce((sum, span) => sum + span.end - span.start, 0) }
   return [
     ...before,
     '',
@@ -158,7 +185,8 @@ export function profileLines(timeline: Timeline, display: Pick<LineOptions, 'sty
     ...slowest.map(line),
     '',
     heading('CRITICAL PATH', display),
-    ...path.filter(span => isNoticeable(span) && span.end - span.start >= pathSeconds / 200).map(line),
-    style.dim(`  ${duration(pathSeconds).padStart(12)}  of ${duration(timeline.seconds)}`),
+    ...path.filter(isLong).map(line),
+    ...(isNoticeable(rest) ? [line({ ...rest, lane: '', what: counted(short.length, 'shorter step') })] : []),
+    style.dim(`  ${duration(timeline.seconds).padStart(12)}  in total`),
   ]
 }
