@@ -11,6 +11,7 @@ export interface ObjectMeta {
   readonly generation?: number
   readonly labels?: Readonly<Record<string, string>>
   readonly annotations?: Readonly<Record<string, string>>
+  readonly creationTimestamp?: string
   readonly deletionTimestamp?: string
   readonly deletionGracePeriodSeconds?: number
   readonly ownerReferences?: readonly {

@@ -81,11 +81,13 @@ export interface NodeChanges {
   readonly areDrained: boolean
 }
 
+export const dnsSpreadRef = { kind: 'dns-spread', id: 'CoreDNS' }
+
+/** The other replica serves while the moved one starts, so `awaitMovedDnsPod` can come after the manifests. */
 export function dnsSpread({ expected, areDrained }: NodeChanges): Resource<DnsPlacement, ClusterWriter> {
   const change = [{ attribute: 'on several nodes', before: false, after: true }]
   return {
-    kind: 'dns-spread',
-    id: 'CoreDNS',
+    ...dnsSpreadRef,
     waits: true,
     probe: { of: 'api', target: cluster, read: async (reader: ClusterReader) => present(await readPlacement(reader)) },
     diff(current, will) {
@@ -102,14 +104,30 @@ export function dnsSpread({ expected, areDrained }: NodeChanges): Resource<DnsPl
         `Names do not resolve if ${crowdedNode} fails: it has all pods of CoreDNS, because the scheduler passed over ${passedOver.join(', ')}. Free some CPU there, then delete these pods.`,
       ]
     },
-    apply: spreadDns,
+    apply: moveDnsPod,
   }
 }
 
 const limitSeconds = 300
 
-/** Replaces one pod of CoreDNS if they all share a node and another one is free. */
+/** Like `dnsSpread`, and waits until the moved pod is ready. */
 export async function spreadDns(api: ClusterWriter): Promise<void> {
+  if (!canSpread(await readPlacement(api))) return
+  await moveDnsPod(api)
+  await awaitMovedDnsPod(api)
+}
+
+/** Waits for the newest pod only: an older one may be on a node that is down. */
+export function awaitMovedDnsPod(api: ClusterWriter): Promise<void> {
+  const createdAt = ({ metadata }: Pod): number => Date.parse(metadata.creationTimestamp ?? '')
+  return api.until('a pod of CoreDNS on another node', limitSeconds, async () => {
+    const newest = (await listPods(api)).filter(isLive).sort((one, other) => createdAt(other) - createdAt(one))
+    return (await diagnosePods(api, newest.slice(0, 1))).join() || true
+  })
+}
+
+/** Replaces one pod of CoreDNS if they all share a node and another one is free. Returns once the new one has a node. */
+async function moveDnsPod(api: ClusterWriter): Promise<void> {
   const placement = await readPlacement(api)
   if (!canSpread(placement)) return
   // The scheduler avoids the node of a pod that is still terminating.
@@ -125,9 +143,9 @@ export async function spreadDns(api: ClusterWriter): Promise<void> {
   await api.delete(refOf(replaced), replaced.metadata.uid)
   const findReplacement = async (): Promise<Pod | undefined> =>
     (await listPods(api)).filter(isLive).find(pod => before.every(old => old.metadata.uid !== pod.metadata.uid))
-  await api.until('a pod of CoreDNS on another node', limitSeconds, async () => {
+  await api.until('a node for a pod of CoreDNS', limitSeconds, async () => {
     const pod = await findReplacement()
-    return pod ? isReady(pod) || (await diagnosePods(api, [pod])).join() : 'it does not exist yet'
+    return pod ? Boolean(pod.spec.nodeName) || (await diagnosePods(api, [pod])).join() : 'it does not exist yet'
   })
 
   const replacement = await findReplacement()

@@ -2,6 +2,7 @@ import { AndamioError } from '../../../engine/errors.ts'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
 import { defineStep, type Step, withPlay } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
+import { keyOf } from '../../../engine/resource/probe-ages.ts'
 import { cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { ApiUnreachable } from '../../../kube/api/errors.ts'
 import type { Node, Pod } from '../../../kube/api/objects.ts'
@@ -11,6 +12,7 @@ import { etcdGroup } from '../../../kube/control-plane/etcd.ts'
 import { restartAnnotation } from '../../../kube/control-plane/restart.ts'
 import { surveyOf } from '../../../kube/control-plane/survey.ts'
 import { components, nodePaths } from '../../../kube/kubeadm/config.ts'
+import { awaitMovedDnsPod, dnsSpreadRef } from '../../../kube/kubeadm/dns-spread.ts'
 import { diagnosePods } from '../../../kube/nodes/pods-ready.ts'
 import { expectPresent, filesScript, parseFiles, readerOf } from '../../../kube/nodes/target.ts'
 
@@ -29,7 +31,8 @@ export const checkControlPlane = (): Step =>
       const hosts = run.options.onlyRoles ? [] : run.hosts.inGroup(controlPlaneGroup)
       if (hosts.length === 0) return
       await withPlay(run, title, [cluster.name], async () => {
-        await (run.options.check ? remindOfOutage(run) : Promise.all([requireNoAlarm(run), awaitPods(run, hosts)]))
+        if (run.options.check) return remindOfOutage(run)
+        await Promise.all([requireNoAlarm(run), awaitPods(run, hosts), awaitDns(run)])
       })
     },
   })
@@ -57,6 +60,11 @@ async function requireNoAlarm(run: Run): Promise<void> {
   if (members.length === 0) return // --limit leaves out the hosts of an external etcd
   const alarm = expectPresent(await readAlarm(readerOf(run.reach()), members), "etcd's alarms")
   if (alarm) throw new AndamioError(alarmFailures[alarm])
+}
+
+async function awaitDns(run: Run): Promise<void> {
+  if (run.results.changedOn(cluster.name).has(keyOf(dnsSpreadRef)))
+    await awaitMovedDnsPod(await run.hosts.apiWriter(cluster, cluster.name))
 }
 
 /** Reads the restart ids of a host's static pods. Until its kubelet is back, the API shows the old pods as Ready. */
