@@ -13,11 +13,12 @@ import { stopContainers } from './shutdown.ts'
 
 suiteNeeds('root')
 
-/** A host whose systemctl only records its arguments, and whose crictl prints `containers`. */
+/** A host whose systemctl and umount only record their arguments, and whose crictl prints `containers`. */
 function createHost(containers = '') {
   const root = writeFolder({ calls: '', containers })
   writeProgram(join(root, 'bin'), 'crictl', 'cat "$ROOT/containers"')
   writeProgram(join(root, 'bin'), 'systemctl', 'echo "$*" >>"$ROOT/calls"')
+  writeProgram(join(root, 'bin'), 'umount', 'echo "umount $*" >>"$ROOT/calls"')
   return {
     root,
     /** A process of this name, with the file in which containerd's shim notes its id. */
@@ -48,6 +49,16 @@ test('the API server is killed, and etcd is left to systemd', async () => {
   expect(await host.stop()).toEqual(['stop kubelet containerd', 'stop cri-containerd-*.scope'])
   for (const child of [etcd, server]) child.kill('SIGTERM')
   expect((await exits).map(([, signal]) => signal)).toEqual(['SIGTERM', 'SIGKILL'])
+})
+
+test("the pods' NFS volumes are unmounted after their containers have ended", async () => {
+  const host = createHost()
+  const volume = '/var/lib/kubelet/pods/1/volumes/kubernetes.io~nfs/files'
+  // In the format of fstab(5), as proc_pid_mounts(5) has it.
+  const mounts = [`nfs:/share ${volume} nfs4`, 'nfs:/share /mnt nfs4', 'tmpfs /var/lib/kubelet/pods/1/token tmpfs']
+  write(join(host.root, 'proc/self/mounts'), mounts.map(mount => `${mount} rw 0 0\n`).join(''))
+  await host.startContainer('web')
+  expect((await host.stop()).slice(1)).toEqual(['stop cri-containerd-*.scope', `umount --no-canonicalize ${volume}`])
 })
 
 test('a container gets a grace period of more than 30 s, before any is stopped', async () => {

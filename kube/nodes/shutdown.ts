@@ -8,6 +8,8 @@ import { containerdTasks } from './container-files.ts'
 /** `TimeoutStopSec` of the containers' scopes: see roles/containerd/drop-ins.ts. */
 const defaultGraceSeconds = 30
 
+const unmountSeconds = 20
+
 const containerList = z.object({
   containers: z.array(
     z.object({ id: z.string().regex(/^\w+$/), annotations: z.record(z.string(), z.string()).default({}) }),
@@ -46,13 +48,19 @@ function extendTimeoutsScript(periods: readonly GracePeriod[], root: string): st
  * Without the kubelet nothing restarts, and without containerd no Job counts as complete for its answer to SIGTERM. An
  * API server has no data, and would wait for its etcd, which ends at the same time.
  */
-const stopScript = (tasks: string, extendTimeouts: string): string => sh`[ -d ${tasks} ] || exit 0
+const stopScript = (tasks: string, extendTimeouts: string, unmount: string): string => sh`[ -d ${tasks} ] || exit 0
 systemctl stop kubelet containerd
 ${raw(extendTimeouts)}
 for pid in $(paste -s ${tasks}/*/init.pid); do
   if read -r name <"/proc/$pid/comm" && [ "$name" = kube-apiserver ]; then kill -KILL "$pid"; fi
 done
-systemctl stop 'cri-containerd-*.scope'`
+systemctl stop 'cri-containerd-*.scope'
+${raw(unmount)}`
+
+/** On a node that is its own NFS server, systemd may stop the server first, and the unmount then hangs for 90 s. */
+const unmountScript = (root: string): string =>
+  sh`findmnt --tab-file ${root}/proc/self/mounts --raw --noheadings --types nfs,nfs4 --output TARGET |
+  grep ^/var/lib/kubelet/ | xargs -r timeout ${unmountSeconds} umount --no-canonicalize`
 
 /** All containers get SIGTERM at once, and it returns when the last has ended. `root` is the prefix of the host's paths. */
 export async function stopContainers(
@@ -64,5 +72,6 @@ export async function stopContainers(
   const periods = await listLongGracePeriods(connection, tasks)
   const longest = Math.max(defaultGraceSeconds, ...periods.map(({ seconds }) => seconds))
   if (periods.length > 0) waiting('the grace periods of its pods', longest)
-  await connection.exec(stopScript(tasks, extendTimeoutsScript(periods, root)), { timeoutSeconds: longest + 60 })
+  const script = stopScript(tasks, extendTimeoutsScript(periods, root), unmountScript(root))
+  await connection.exec(script, { timeoutSeconds: longest + unmountSeconds + 60 })
 }
