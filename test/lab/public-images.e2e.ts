@@ -19,6 +19,7 @@ import { buildMirror } from '../../mirror/build-mirror.ts'
 import { pauseProgram } from '../../mirror/image-programs.ts'
 import { folderOf } from '../../mirror/step-key.ts'
 import { runLocalScript } from '../../providers/local/command.ts'
+import { failureWith } from '../support/builder/operator.ts'
 import { oneHost, smallHosts } from '../support/lab.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { figure, say } from '../support/log.ts'
@@ -192,14 +193,23 @@ async function expectCausesNamed(what: string, others: object): Promise<void> {
     await startHub()
     writeApp('broken', 'Deployment', [image])
     arrange()
-    const { end, seconds } = await lab.up('--app', 'broken')
-    expect.soft(JSON.stringify(end?.failure), `${name} ${what}`).toContain(advice)
-    figure(`${name} ${what}, until up has ended`, seconds, { atMost: 30 }, 's')
+    const began = Date.now()
+    const result = await lab.up('--app', 'broken')
+    expect.soft(failureWith('workload-failed', result).next, `${name} ${what}`).toContain(advice)
+    const named = result.events.find(event => JSON.stringify(event).includes(advice))
+    figure(`${name} ${what}, until it is named`, (Date.parse(named?.at ?? '') - began) / 1000, { atMost: 30 }, 's')
+    // A network's failure may pass, so up awaits the kubelet's third attempt.
+    say(`up has ended after ${Math.round(result.seconds)} s`)
     await lab.kubectl('delete deployment broken --cascade=foreground --ignore-not-found')
   }
 }
 
-step('a failed pull names its cause', () => expectCausesNamed('without a built image', apps))
+step('a failed pull names its cause', async () => {
+  await startHub()
+  await lab.rewrite({ hosts: oneHost })
+  await lab.succeed('up', '--yes')
+  await expectCausesNamed('without a built image', apps)
+})
 
 step('beside a built image too', async () => {
   await lab.rewrite({ hosts: oneHost, apps: withOwn })
