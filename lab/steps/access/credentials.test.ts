@@ -2,8 +2,13 @@ import { existsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
+import { labOf, runningOnLocalhost, strictProvider } from '../../../engine/play/testing/lab.ts'
+import { createRun } from '../../../engine/play/testing/runs.ts'
 import { useEmptyFolder } from '../../../engine/testing/scratch.ts'
+import { ingressAddressesFact } from '../../../kube/systems/credentials.ts'
+import { nodesFact } from '../../../roles/clients/role.ts'
 import { runInProcess } from '../../testing/in-process.ts'
+import { publishAddresses } from './credentials.ts'
 
 const text = `lab: entered
 provider: local
@@ -62,3 +67,17 @@ it.each([
     expect(await run(playbook, ...args)).toEqual({ exit: 64, output: expect.stringContaining('cannot-ask') })
   },
 )
+
+it.each([
+  [['one'], ['127.0.0.1']],
+  [['one', 'other'], undefined],
+])('with a stopped node and --limit %j, clients get the addresses %j', async (selected, addresses) => {
+  const hosts = ['one', 'other']
+  const run = createRun({
+    lab: { ...labOf(hosts, { cluster: hosts, workers: hosts }), selected },
+    provider: strictProvider({ one: runningOnLocalhost, other: { is: 'stopped' } }),
+  })
+  await run.hosts.find()
+  publishAddresses(run)
+  expect([run.facts.get(nodesFact), run.facts.get(ingressAddressesFact)]).toEqual([addresses, addresses])
+})

@@ -54,8 +54,7 @@ export function credentials(): Step {
         })),
       )
       for (const { name, store } of stores) run.facts.set(credentialsFact(name), await store.existing())
-      run.facts.set(nodesFact, addressesOfNodes(run))
-      run.facts.set(ingressAddressesFact, ingressAddresses(run))
+      publishAddresses(run)
     },
   })
 }
@@ -102,18 +101,27 @@ function credentialsResource(
   }
 }
 
-/** Addresses at which this machine and other nodes reach the nodes. Undefined until all nodes run. */
-function addressesOfNodes(run: Run): readonly string[] | undefined {
-  const found = (run.lab.groups.get('cluster') ?? []).map(node => run.hosts.found.get(node))
-  const addresses = found.flatMap(node => (node?.is === 'running' ? [node.endpoint.address, node.address] : []))
-  return found.every(node => node?.is === 'running') ? [...new Set(addresses)] : undefined
+export function publishAddresses(run: Run): void {
+  run.facts.set(nodesFact, addressesOfNodes(run))
+  run.facts.set(ingressAddressesFact, ingressAddresses(run))
 }
 
-/** Addresses at which this machine reaches the load balancer, or else the workers. Undefined until they all run. */
+/** Undefined until those that take part run. A host outside `--limit` that does not run is left out. */
+function findRunning(run: Run, hosts: readonly string[]) {
+  const isRunning = (host: string): boolean => run.hosts.found.get(host)?.is === 'running'
+  if (hosts.some(host => run.hosts.takesPart(host) && !isRunning(host))) return undefined
+  return hosts.map(host => run.hosts.found.get(host)).filter(found => found?.is === 'running')
+}
+
+/** Addresses at which this machine and other nodes reach the nodes. */
+function addressesOfNodes(run: Run): readonly string[] | undefined {
+  const nodes = findRunning(run, run.lab.groups.get('cluster') ?? [])
+  return nodes && [...new Set(nodes.flatMap(({ endpoint, address }) => [endpoint.address, address]))]
+}
+
+/** Addresses at which this machine reaches the load balancer, or else the workers. */
 function ingressAddresses(run: Run): readonly string[] | undefined {
   const balancer = loadBalancerHostOf(run.view(sharedTarget))
   const hosts = balancer === undefined ? (run.lab.groups.get('workers') ?? []) : [balancer]
-  const found = hosts.map(host => run.hosts.found.get(host))
-  const addresses = found.flatMap(host => (host?.is === 'running' ? [host.endpoint.address] : []))
-  return addresses.length === found.length ? addresses : undefined
+  return findRunning(run, hosts)?.map(({ endpoint }) => endpoint.address)
 }
