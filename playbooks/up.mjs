@@ -67,7 +67,7 @@ export default ({ play, parallel, inOrder, readingAhead, stages, roles, cluster,
       stages.removeOldBuilds(), // from the lab's registry
       stages.createCredentials(), // the systems' certificates and tokens
       stages.prepareVolumes(),
-      stages.applyManifests(play('Apply manifests in order', { on: cluster, roles: [roles.addons, roles.manifests] })),
+      play('Apply manifests in order', { on: cluster, roles: [roles.addons, roles.manifests] }),
     ),
 
     play('Write client credentials', { on: thisMachine, roles: [roles.clients] }),

@@ -36,7 +36,7 @@ import { withdrawFormerExports } from '../steps/hosts/former-exports.ts'
 import { storeProtection } from '../steps/hosts/protect.ts'
 import { askToRetire, retire } from '../steps/hosts/retire.ts'
 import { needNoRestore } from '../steps/hosts/state-folder.ts'
-import { installTools, withToolsIfNew } from '../steps/hosts/tools.ts'
+import { installTools } from '../steps/hosts/tools.ts'
 import { nameBuiltImages, readEarlierNames } from '../steps/sources/built-names.ts'
 import { imageBuilder, imageBuilderAfterImport } from '../steps/sources/image-builder.ts'
 import { distributeLoadedImages } from '../steps/sources/loaded-images.ts'
@@ -84,7 +84,6 @@ export function createStages({ job, ownRoles, deployment, mayOverlap }: StageCon
   }
   const always = (...steps: readonly Step[]): readonly Step[] => steps
   const forLab = (...lab: readonly Step[]): readonly Step[] => select({ lab })
-  const lateRoles = () => ownRoles.plays('Apply your roles', 'after-cluster')
   const earlyRoles = () => ownRoles.plays('Apply your roles before the cluster', 'before-cluster')
 
   return {
@@ -188,10 +187,6 @@ export function createStages({ job, ownRoles, deployment, mayOverlap }: StageCon
     prepareVolumes: () =>
       select({ lab: [needEditsSent(), locateHostPaths()], app: [prepareAppVolumes(), locateHostPaths()] }),
 
-    /** Plays `apply`. A new lab gets its tools meanwhile, unless steps of the user must come before them. */
-    applyManifests: (apply: Step) =>
-      always(!isApp && mayOverlap && lateRoles().length === 0 ? withToolsIfNew(apply) : apply),
-
     /** Withdraws exports that nothing uses. Under `--watch`, does what an edit must not wait for. */
     cleanUp: () =>
       select({
@@ -200,7 +195,7 @@ export function createStages({ job, ownRoles, deployment, mayOverlap }: StageCon
       }),
 
     /** Plays the inventory's other `roles:`. */
-    applyOwnRoles: () => (isApp ? [] : lateRoles()),
+    applyOwnRoles: () => (isApp ? [] : ownRoles.plays('Apply your roles', 'after-cluster')),
 
     /** Installs crictl, etcdctl and kubectl's settings on the nodes, for work by hand. */
     installTools: () => forLab(installTools()),

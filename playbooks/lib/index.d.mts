@@ -1179,8 +1179,6 @@ declare function createStages({ job, ownRoles, deployment, mayOverlap }: StageCo
   createCredentials: () => readonly Step[];
   /** Finds the nodes that have the apps' files. `up --app` also creates their folders, as the roles of a whole run do. */
   prepareVolumes: () => readonly Step[];
-  /** Plays `apply`. A new lab gets its tools meanwhile, unless steps of the user must come before them. */
-  applyManifests: (apply: Step) => readonly Step[];
   /** Withdraws exports that nothing uses. Under `--watch`, does what an edit must not wait for. */
   cleanUp: () => readonly Step[];
   /** Plays the inventory's other `roles:`. */

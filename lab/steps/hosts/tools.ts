@@ -1,16 +1,14 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { commandFor } from '../../../engine/inventory/command-for.ts'
-import { parallel, play } from '../../../engine/play/plays/play.ts'
+import { play } from '../../../engine/play/plays/play.ts'
 import { defineStep, type Step } from '../../../engine/play/plays/step.ts'
 import { defineRole, type RoleView } from '../../../engine/play/roles/role.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
-import { sharedTarget } from '../../../engine/play/steps/hosts.ts'
 import { formatNameRanges } from '../../../engine/report/text.ts'
 import { cacheFolder } from '../../../engine/state/folders.ts'
 import { controlPlaneGroup } from '../../../kube/api/cluster.ts'
 import { externalEtcdHostsOf } from '../../../kube/control-plane/etcd.ts'
-import { surveyOf } from '../../../kube/control-plane/survey.ts'
 import { clusterImages } from '../../../kube/source.ts'
 import { buildMirror } from '../../../mirror/build-mirror.ts'
 import { crictlProgram } from '../../../mirror/go-modules.ts'
@@ -42,25 +40,12 @@ interface Skipped {
   readonly why: string
 }
 
-const runsWithTools = new WeakSet<Run>()
-
-/** In a new cluster, installs the tools while `step` waits for pods. A later `installTools` then has nothing to do. */
-export const withToolsIfNew = (step: Step): Step => ({
-  ...step,
-  perform(run: Run): Promise<void> {
-    const overlaps = !run.options.check && surveyOf(run.view(sharedTarget)).isNew
-    return (overlaps ? parallel(step, installTools()) : step).perform(run)
-  },
-})
-
 /** Comes after the inventory's own roles, so that their programs and dotfiles win. */
 export const installTools = (): Step =>
   defineStep({
     title,
     plays: [title],
     async perform(run: Run): Promise<void> {
-      if (runsWithTools.has(run)) return
-      runsWithTools.add(run)
       if (run.hosts.inGroup('all').every(host => chooseTools(run, run.view(host)).length === 0)) return
       const skipped: Skipped[] = []
       // The last part of the role `base`: a new name could be that of a user's role.
