@@ -55,7 +55,7 @@ test('a plan names the downloads, and every program arrives unchanged, without a
   const { exit, output } = await plan(server.within)
   expect([exit, output]).toEqual([2, expect.stringMatching(/To download from their makers \(\d+ MB\): .*kubernetes/)])
   expect(output).not.toContain('To compile')
-  expect(await build(released)).toMatch(/^Downloaded and verified 8 releases, \d+ MB\. $/)
+  expect(await build(released)).toMatch(/^Downloaded and verified 9 releases, \d+ MB\. $/)
   for (const step of released)
     execFileSync('diff', ['-r', await folderOf(cache, step), await folderOf(cacheFolder(), step)])
 })

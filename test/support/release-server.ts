@@ -69,15 +69,15 @@ export async function startReleaseServer() {
 
   /** A release that has a shipped pin gets one of this server, and no checksum file. */
   async function publish(release: ReleasedPrograms, pathOf: (program: string) => string): Promise<void> {
-    const { product, format, url, checksumUrl = '', programs } = release
-    const [file, tree] = [join(folder, product), join(folder, 'tree')]
+    const { product, version, format, url, checksumUrl = '', programs } = release
+    const [file, tree] = [join(folder, `${product}-${version}`), join(folder, 'tree')]
     mkdirSync(join(tree, release.folder ?? ''), { recursive: true })
     for (const name of programs)
       copyFileSync(pathOf(name), format === 'program' ? file : join(tree, release.folder ?? '', name))
     if (format !== 'program') execFileSync('tar', ['-cI', 'gzip -1', '-f', file, '-C', tree, '.'])
     rmSync(tree, { recursive: true })
     const hex = await hashOfFile(file, 'sha256', 'hex')
-    if (format !== 'image') files.set(url, product)
+    if (format !== 'image') files.set(url, basename(file))
     const checksum = format === 'image' ? publishImage(url, readFileSync(file)) : `sha256:${hex}`
     if (pins[nameOf(release)]) pins[nameOf(release)] = { checksum, from: 'the stand-in' }
     else texts.set(checksumUrl, `${hex}  ${basename(url)}\n`)
