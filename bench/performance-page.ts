@@ -24,6 +24,7 @@ const ranOnSupportedNode = ({ versions }: Results): boolean => Number(/\d+/.exec
 export function performancePage(saved: readonly Results[]): string {
   const all = saved.filter(ranOnSupportedNode)
   const sections = Object.entries({
+    'The main job': [renderMainJob(all)],
     'Hosts of native speed': [renderNativeHosts(all)],
     'Slow hosts': [renderSlowHosts(all)],
     'The first lab': [renderFirstLab(all)],
@@ -101,6 +102,20 @@ const peers: Columns<ContenderName> = {
   pyinfra: ['pyinfra'],
   Mitogen: ['mitogen'],
   Ansible: ['ansible'],
+}
+
+function renderMainJob(all: readonly Results[]): string | undefined {
+  const run = findRun(all, 'main-job-blank', /^main-job-/)
+  if (!run) return undefined
+  const columns = { andamio: ['andamio'], 'bare `ssh`': ['limit'], Mitogen: ['mitogen'], Ansible: ['ansible'] }
+  const rounds = roundsOf(run.main)
+  return `${formatComparison(run.cells, columns)}
+
+The default lab, from five booted User Mode Linux hosts with plain Debian until every node serves the client
+${formatSource('npm run bench:main-job -- FOLDER', run, rounds)}.${rounds === 1 ? ' Each time is a single sample.' : ''}${formatOtherLoad(run)}
+All get the same packages and built images, install no tools for work by hand, and pass [one check](../bench/main-job/check.ts).
+andamio runs by \`npx zx\`. Only it encrypts Secrets, spreads CoreDNS and filters stray packets.
+[The playbook and the script](../bench/main-job/project) get ready-made files and certificates. Ansible has the strategy \`free\`, the settings below, and python3-apt.`
 }
 
 function renderNativeHosts(all: readonly Results[]): string | undefined {

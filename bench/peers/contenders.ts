@@ -17,6 +17,8 @@ export interface Contender {
 /** Expected number of changes per host, or any number if the hosts were blank. */
 export type ExpectedChanges = number | 'any'
 
+type NamedHosts = readonly { readonly name: string }[]
+
 const environment = (testbed: Testbed, { bin }: PeersEnvironment): NodeJS.ProcessEnv => ({
   ...process.env,
   PATH: `${bin}:${process.env.PATH}`,
@@ -32,7 +34,11 @@ const environment = (testbed: Testbed, { bin }: PeersEnvironment): NodeJS.Proces
  * Reads lines like `h1 : ok=20 changed=0 unreachable=0 failed=0`, which both Ansible and andamio print at the end.
  * Without a change, andamio has one line for all hosts.
  */
-function checkRecap({ output, exit }: TimedRun, { hosts }: Testbed, changed: ExpectedChanges): void {
+export function checkRecap(
+  { output, exit }: TimedRun,
+  { hosts }: { readonly hosts: NamedHosts },
+  changed: ExpectedChanges,
+): void {
   const [, folded = ''] = /^PLAY RECAP (.+) : ok=\d+ changed=0 unreachable=0 failed=0$/m.exec(output) ?? []
   const isConverged = `${folded},`.startsWith(`${formatNameRanges(hosts.map(({ name }) => name))},`)
   const lines = new Map(
@@ -61,7 +67,7 @@ function checkProbeOutput({ output, exit }: TimedRun, { hosts }: Testbed): void 
   if (exit !== 0 || good !== hosts.length) throw invalid(output, `exit ${exit}, no differences on ${good} hosts`)
 }
 
-const names = (hosts: Testbed['hosts']): string => hosts.map(({ name }) => name).join(', ') || 'none'
+const names = (hosts: NamedHosts): string => hosts.map(({ name }) => name).join(', ') || 'none'
 const invalid = (output: string, why: string): Error => new Error(`${why}:\n${output.slice(-3000)}`)
 
 const andamioCommand = (playbook: string, program: string, ...leadingArgs: readonly string[]): Contender['command'] => {

@@ -8,7 +8,7 @@ import { differences, fingerprintScript } from './fingerprint.ts'
 import { aptTimePrefix } from './render/shell.ts'
 import { describeSample, rotate } from './rounds.ts'
 import type { Scenario } from './scenarios.ts'
-import { Testbed } from './testbed.ts'
+import { closeKeptConnections, Testbed } from './testbed.ts'
 import { timedRun } from './timed-run.ts'
 
 /**
@@ -79,7 +79,7 @@ async function converge(
     say(`${name} applies the workload`)
     const contender: Contender = contenders[name]
     contender.assertValid(await timedRun(contender.command(testbed, peers), testbed.folder, signal), testbed, 'any')
-    await testbed.closeKeptConnections()
+    await closeKeptConnections(testbed.folder)
   }
   await verifyHosts(testbed, 'the initial runs')
   await testbed.syncDisks()
@@ -101,7 +101,7 @@ async function takeSample(
   const run = await timedRun(contender.command(testbed, peers), testbed.folder, signal)
   const machineCpuSeconds = systemCpuSeconds() - machineBefore
   const hostCpuSeconds = (await testbed.machines.cpuSeconds()) - before
-  await testbed.closeKeptConnections()
+  await closeKeptConnections(testbed.folder)
   contender.assertValid(run, testbed, scenario.from === 'converged' ? 0 : scenario.from === 'blank' ? 'any' : 1)
   await (scenario.project ? testbed.runOnAll(scenario.project.verify(scenario.hosts)) : verifyHosts(testbed, name))
   const apt = [...run.output.matchAll(new RegExp(`^${aptTimePrefix} (\\d+) ms$`, 'gm'))].map(

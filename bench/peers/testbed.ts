@@ -137,13 +137,6 @@ export class Testbed {
         throw new Error(`${host} was not fully reset:\n${actual}\n${this.#blankFingerprints.get(host)}`)
   }
 
-  /** Closes connections that a contender has kept for its next run, so that every run starts without one. */
-  async closeKeptConnections(): Promise<void> {
-    const sockets = await readdir(join(this.folder, 'cp')).catch(() => [])
-    for (const socket of sockets)
-      spawnSync('ssh', ['-F', 'none', '-o', `ControlPath=${join(this.folder, 'cp', socket)}`, '-O', 'exit', 'any'])
-  }
-
   /** Writes cached data to the disk now, so that the next run does not have to wait for it. */
   async syncDisks(): Promise<void> {
     await this.runOnAll('sync')
@@ -151,10 +144,17 @@ export class Testbed {
   }
 
   async close(): Promise<void> {
-    await this.closeKeptConnections()
+    await closeKeptConnections(this.folder)
     await this.machines.remove()
     await rm(this.folder, { recursive: true, force: true })
   }
+}
+
+/** Closes connections that a contender has kept for its next run, so that every run starts without one. */
+export async function closeKeptConnections(folder: string): Promise<void> {
+  const sockets = await readdir(join(folder, 'cp')).catch(() => [])
+  for (const socket of sockets)
+    spawnSync('ssh', ['-F', 'none', '-o', `ControlPath=${join(folder, 'cp', socket)}`, '-O', 'exit', 'any'])
 }
 
 function benchHost(name: string, found: Found): BenchHost {

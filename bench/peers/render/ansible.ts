@@ -47,17 +47,17 @@ export function renderAnsible(work: Workload, hosts: readonly BenchHost[], spec:
     'ansible/work.yaml': stringify([{ hosts: 'all', gather_facts: false, become: true, tasks }]),
     'ansible/hosts': inventory.join(''),
     ...Object.fromEntries(work.files.map(({ path, content }) => [`ansible/${sourceOf(path)}`, content])),
-    'ansible/pipelined.cfg': settings(spec, hosts.length, {}),
-    'ansible/free.cfg': settings(spec, hosts.length, { strategy: 'free' }),
-    'ansible/mitogen.cfg': settings(spec, hosts.length, { strategy: 'mitogen_linear' }),
-    'ansible/mitogen-free.cfg': settings(spec, hosts.length, { strategy: 'mitogen_free' }),
+    'ansible/pipelined.cfg': ansibleSettings(spec, hosts.length, {}),
+    'ansible/free.cfg': ansibleSettings(spec, hosts.length, { strategy: 'free' }),
+    'ansible/mitogen.cfg': ansibleSettings(spec, hosts.length, { strategy: 'mitogen_linear' }),
+    'ansible/mitogen-free.cfg': ansibleSettings(spec, hosts.length, { strategy: 'mitogen_free' }),
   }
 }
 
-function settings(
+export function ansibleSettings(
   { key, folder, collections, mitogen }: AnsibleSpec,
   hosts: number,
-  { strategy = 'linear' }: { strategy?: string },
+  { strategy = 'linear', pollSeconds = 0.001 }: { strategy?: string; pollSeconds?: number },
 ): string {
   return `[defaults]
 inventory = hosts
@@ -72,11 +72,12 @@ retry_files_enabled = False
 deprecation_warnings = False
 display_skipped_hosts = False
 nocows = True
+internal_poll_interval = ${pollSeconds}
 strategy = ${strategy}
 ${strategy.startsWith('mitogen') ? `strategy_plugins = ${mitogen}\n` : ''}
 [ssh_connection]
 pipelining = True
-ssh_args = -F none -o ControlMaster=auto -o ControlPersist=60s -o UserKnownHostsFile=${folder}/home/.ssh/known_hosts
+ssh_args = -F none -o ControlMaster=auto -o ControlPersist=30m -o UserKnownHostsFile=${folder}/home/.ssh/known_hosts
 control_path_dir = ${folder}/cp
 `
 }
