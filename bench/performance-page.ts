@@ -28,7 +28,7 @@ export function performancePage(saved: readonly Results[]): string {
     'Hosts of native speed': [renderNativeHosts(all)],
     'Slow hosts': [renderSlowHosts(all)],
     'The first lab': [renderFirstLab(all)],
-    'Everyday commands': [renderDay(all), renderKubectl(all), renderNodeMemory(all)],
+    'Everyday commands': [renderDay(all), renderComparedDay(all), renderKubectl(all), renderNodeMemory(all)],
     Edits: [renderEdits(all), renderIdleWatch(all)],
     Images: [renderImageLoad(all), renderStreamMemory(all)],
     Manifests: [renderManifests(all)],
@@ -179,6 +179,15 @@ function renderDay(all: readonly Results[]): string | undefined {
 
 The default lab of five User Mode Linux hosts, as root, by \`npx zx\` ${formatSource('npm run bench:day', run)}.
 Single samples vary by a fifth.`
+}
+
+function renderComparedDay(all: readonly Results[]): string | undefined {
+  const run = findRun(all, 'compared-up', /^compared-/)
+  if (!run) return undefined
+  return `${formatComparison(run.cells, { andamio: ['andamio'], 'the previous release': ['release'] })}
+
+The default lab of five User Mode Linux hosts
+${formatSource('npm run bench:day -- --release CHECKOUT', run, Math.min(...run.cells.map(roundsOf)))}.`
 }
 
 function renderKubectl(all: readonly Results[]): string | undefined {
