@@ -1,6 +1,6 @@
 /**
  * Times the main job, from five blank hosts to a cluster that serves the client, and the same again on the converged
- * hosts. Needs root, skopeo, a built mirror and an idle machine. A round takes about 22 minutes on 2 CPUs.
+ * hosts. Needs root, skopeo, a built mirror and an idle machine. A round takes about 17 minutes on 2 CPUs.
  *
  *   npm run bench:main-job -- FOLDER                    completes the round that FOLDER records, or adds one
  *   npm run bench:main-job -- FOLDER CONTENDER...       only these: limit (bare ssh), andamio, mitogen, ansible

@@ -86,6 +86,19 @@ it('docs/performance.md shows the saved results', async () => {
   expect(page).toBe(performancePage(await loadAllResults()))
 })
 
+it("the README's times of the main job are the measured ones", async () => {
+  const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8')
+  const cells = findRun(await loadAllResults(), 'main-job-blank', /^main-job-/)?.cells
+  const timesOf = (start: string) => {
+    const samples = cells?.find(({ cell }) => cell === `main-job-${start}`)?.samples
+    return ['andamio', 'ansible', 'mitogen', 'limit'].map(name => `${medianSeconds(samples?.[name]).toFixed(0)} s`)
+  }
+  const [ours, ansible, mitogen, bare] = timesOf('blank')
+  expect(readme).toContain(`${ours}, against Ansible's ${ansible}, Mitogen's ${mitogen} and a bare script's ${bare}`)
+  const again = timesOf('converged')
+  expect(readme).toContain(`A second run takes ${again[0]}, against ${again[1]}, ${again[2]} and ${again[3]}`)
+})
+
 it("the README's times of five roles are the measured ones", async () => {
   const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8')
   const samples = findRun(await loadAllResults(), 'native-roles')?.main.samples

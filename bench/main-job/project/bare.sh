@@ -1,5 +1,5 @@
 #!/bin/bash
-# The floor: the work of site.yaml over OpenSSH, with as few commands as it takes. ../project.ts writes the settings.
+# The floor for blank hosts: the work of site.yaml over OpenSSH, with as few commands as it takes. ../project.ts writes the settings.
 # shellcheck disable=SC2154 # settings.sh has the variables
 set -euo pipefail
 # shellcheck source=/dev/null
