@@ -100,7 +100,10 @@ export const followedPaths = (keys: readonly string[]): readonly string[] =>
 
 function pathsScript(keys: readonly string[]): string {
   const paths = keys.filter(key => key.startsWith('/'))
-  return sh`${raw(pathScript(paths))}
+  // Not within the template, which would parse the quotes of 100,000 paths.
+  return (
+    pathScript(paths) +
+    sh`
 for path in ${[...new Set(paths.map(path => dirname(path)))]}; do
 ${raw(readOnlyScript)}
 ${raw(untrustedLinkScript)}
@@ -108,6 +111,7 @@ ${raw(untrustedLinkScript)}
 done
 ${raw(followedPaths(keys).map(targetScript).join('\n'))}
 ${raw(keys.includes(otherMountsKey) ? otherMountsScript : '')}${raw(prerequisitesScript(keys.filter(key => !/^(\/|follow |mounts )/.test(key))))}`
+  )
 }
 
 const targetScript = (link: string): string => sh`if [ -L ${link} ] && real=$(realpath -e -- ${link} 2>/dev/null); then

@@ -6,6 +6,8 @@ import { type PathState, readPath } from './path-state.ts'
 
 export type Copy = Resource<PathState>
 
+export type Adapt = (copy: Copy) => Copy
+
 /** A path of the source. A file's resource is made only if it is needed, because a folder may have 100,000. */
 export interface Entry {
   readonly ref: Ref
@@ -31,8 +33,13 @@ export function makeCopy({ path, timeoutSeconds }: Content, entry: Entry): Copy 
   return { ...copy, folder: path }
 }
 
-export function contentOf(content: Content, entries: readonly Entry[]): readonly AnyResource[] {
-  if (entries.length <= fewPaths) return entries.map(entry => makeCopy(content, entry))
+export function contentOf(
+  content: Content,
+  entries: readonly Entry[],
+  adapt: Adapt = copy => copy,
+): readonly AnyResource[] {
+  const make = (entry: Entry): Copy => adapt(makeCopy(content, entry))
+  if (entries.length <= fewPaths) return entries.map(make)
   const { path, probe, timeoutSeconds } = content
   const byPath = new Map(entries.map(entry => [entry.ref.id, entry]))
   const whole: AnyResource = {
@@ -41,13 +48,13 @@ export function contentOf(content: Content, entries: readonly Entry[]): readonly
     folder: path,
     parts: {
       refs: new Map(entries.map(({ ref }) => [ref.id, ref])),
-      make: id => makeCopy(content, byPath.get(id) as Entry),
+      make: id => make(byPath.get(id) as Entry),
     },
     probe: {
       ...probe,
       keys: [...byPath.keys(), ...probe.keys],
       timeoutSeconds,
-      parse: (output: string) => present(Object.fromEntries(entries.flatMap(entry => findDifference(entry, output)))),
+      parse: (output: string) => present(Object.fromEntries(findDifferences(entries, output))),
     },
     diff: () => [],
     unsure: () => undefined,
@@ -56,10 +63,12 @@ export function contentOf(content: Content, entries: readonly Entry[]): readonly
   return [whole]
 }
 
-function findDifference({ ref: { id }, make, matches }: Entry, output: string) {
-  if (matches?.(readPath(output, id))) return []
-  const copy = make()
-  const found = (copy.probe as HostProbe<PathState>).parse(output)
-  const isInOrder = found.is !== 'unknown' && copy.diff(found, { change: () => false }).length === 0
-  return isInOrder ? [] : [[id, found] as const]
-}
+const findDifferences = (entries: readonly Entry[], output: string) =>
+  entries
+    .filter(entry => !entry.matches?.(readPath(output, entry.ref.id)))
+    .flatMap(entry => {
+      const copy = entry.make()
+      const found = (copy.probe as HostProbe<PathState>).parse(output)
+      const isInOrder = found.is !== 'unknown' && copy.diff(found, { change: () => false }).length === 0
+      return isInOrder ? [] : [[entry.ref.id, found] as const]
+    })

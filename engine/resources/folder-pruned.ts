@@ -15,13 +15,13 @@ import {
 } from '../resource/resource.ts'
 import { raw, sh } from '../shell/sh.ts'
 import { stateOf } from './file-part.ts'
-import type { Entry } from './folder-content.ts'
+import type { Adapt, Entry } from './folder-content.ts'
 import { covers, malformedAdvice, type Pattern, withParents } from './folder-patterns.ts'
 import { type PathState, unescapeMount } from './path-state.ts'
 import { findMissingPrerequisite, isWithin, withPrerequisites } from './prerequisites.ts'
 
 /** Names are paths within the folder. They are Latin-1 strings, because a name need not be UTF-8. */
-const toBytes = (name: string): string => Buffer.from(name).toString('latin1')
+const toBytes = (name: string): string => (/[^\0-\x7f]/.test(name) ? Buffer.from(name).toString('latin1') : name)
 const toText = (name: string): string => Buffer.from(name, 'latin1').toString()
 
 const namesBelow = (top: string, paths: readonly string[]): readonly string[] =>
@@ -69,7 +69,7 @@ export const pathsOf = ({ id, creates, hasBackup }: AnyResource): readonly strin
 export function withPruning(
   { path, patterns, follow }: Omit<Folder, 'source'>,
   content: readonly Entry[],
-  toResources: (entries: readonly Entry[]) => readonly AnyResource[],
+  toResources: (adapt: Adapt) => readonly AnyResource[],
 ): AnyResource[] {
   if (dirname(path) === '/') throw new TypeError(`folder: ${path} is a top-level directory, which is never pruned`)
   const nameOf = (other: string) => other.slice(path.length + 1)
@@ -84,8 +84,7 @@ export function withPruning(
       !source.has(toBytes(nameOf(other))) &&
       !covers(patterns, nameOf(other)),
   }
-  const copies = content.map(entry => ({ ...entry, make: () => afterRemoval(entry.make(), conflicts) }))
-  return [conflicts, ...toResources(copies), extras]
+  return [conflicts, ...toResources(copy => afterRemoval(copy, conflicts)), extras]
 }
 
 /** A link in the place of a directory is no conflict to resolve: someone has moved that data on purpose. */
@@ -173,9 +172,9 @@ function parseListing(path: string, output: string): Listing {
 function findRemovals(folder: Folder, part: Part, { real, types, mounts }: Listing, declarer?: Declarer): Removals {
   const { source, patterns } = folder
   const all = [...types.keys()]
-  const conflicts = new Set(all.filter(name => isConflict(source.get(name), types.get(name))))
-  const candidates = all
-    .filter(name => !source.has(name) || conflicts.has(name))
+  const foreign = all.filter(name => !source.has(name) || isConflict(source.get(name), types.get(name)))
+  const conflicts = new Set(foreign.filter(name => source.has(name)))
+  const candidates = foreign
     .filter(name => part === (isBelowAny(name, conflicts) ? 'conflicts' : 'extras'))
     .sort()
     .reverse()

@@ -2,8 +2,8 @@ import { lstatSync, readdirSync, readlinkSync, statSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { findGitFolder } from '../archive/secret-files.ts'
-import { bytesOf, type UploadSource } from '../connection/connection.ts'
-import type { Resource } from '../resource/resource.ts'
+import { bytesOf } from '../connection/connection.ts'
+import type { Ref, Resource } from '../resource/resource.ts'
 import { hashedBytesPerSecond, recordInputSize } from '../resource/stamp.ts'
 import { findCronBlocker } from './cron-syntax.ts'
 import { type DirectoryOptions, directoryOf, symlink } from './directory.ts'
@@ -13,7 +13,7 @@ import { type Copy, contentOf, type Entry, makeCopy } from './folder-content.ts'
 import { covers, malformedAdvice, type Pattern, parsePattern } from './folder-patterns.ts'
 import { copiedDirectories, withPruning } from './folder-pruned.ts'
 import { adaptToHost, type FollowOption, type PreserveOption } from './host-defaults.ts'
-import { readLocalFile } from './local-file.ts'
+import { type LocalSource, readLocalFile } from './local-file.ts'
 import { makePrivate, modeForCopy } from './modes.ts'
 import { checkMode, checkPath, ownerPair } from './names.ts'
 import type { PathState } from './path-state.ts'
@@ -86,10 +86,7 @@ export function folder({ prune = false, keep = [], exclude = [], ...options }: F
       )
     return [directory, ...contentOf(whole, copies)]
   }
-  const files = copies.flatMap(({ ref: { kind, id } }) =>
-    kind === 'directory' || placeholders.has(posix.basename(id)) ? [] : nameOf(id),
-  )
-  if (files.length === 0) {
+  if (copies.every(({ ref: { kind, id } }) => kind === 'directory' || placeholders.has(posix.basename(id)))) {
     const error = new TypeError(
       `folder: ${options.from} has no files${exclude.length > 0 ? ' that are not excluded' : ''}, so prune would remove everything in ${options.path}`,
     )
@@ -99,7 +96,7 @@ export function folder({ prune = false, keep = [], exclude = [], ...options }: F
   }
   const patterns = [...kept, ...excluded.map(pattern => ({ ...pattern, isMalformed: false }))]
   const pruned = { path: options.path, patterns, follow: options.follow ?? false }
-  return [directory, ...withPruning(pruned, copies, content => contentOf(whole, content))]
+  return [directory, ...withPruning(pruned, copies, adapt => contentOf(whole, copies, adapt))]
 }
 
 /** One that has matched as it is written is a name, such as `{id}.js`. */
@@ -108,11 +105,11 @@ function throwIfMalformed(option: string, { text, isMalformed, matches }: Patter
   throw Object.assign(new TypeError(`folder: the pattern ${text} of ${option} is malformed`), { next: malformedAdvice })
 }
 
-const unlessPresent = ({ ref, make }: Entry): Entry => ({
-  ref: Object.assign({ holdsData: true }, ref),
+const unlessPresent = (entry: Entry): Entry => ({
+  ref: Object.assign({ holdsData: true }, entry.ref),
   matches: found => found !== null,
   make() {
-    const copy = make()
+    const copy = entry.make()
     return {
       ...copy,
       holdsData: true,
@@ -130,39 +127,25 @@ function copyFolder(options: FolderOptions, isExcluded: (remotePath: string) => 
   let bytes = 0
   // With the folder's own name, which may be `.aws` or `.ssh`.
   const nameOf = (path: string): string => path.slice(shared.path.lastIndexOf('/'))
+  const ofFiles = { ...shared, ...(fileMode !== undefined && { mode: checkMode(fileMode) }) }
 
   function addFile(localPath: string, path: string, isInPrivateFolder: boolean): void {
     const source = readLocalFile(localPath, nameOf(path))
     bytes += source.size
     recordInputSize(path, source.size)
-    const declared = { ...shared, path, ...(fileMode !== undefined && { mode: fileMode }) }
-    const isPrivate = source.isPrivate || source.isSecret || isInPrivateFolder
-    function partFor(adapted: typeof declared): FilePart {
-      const { mode = modeForCopy('0644', source), owner = 'root' } = adapted
-      const isKept = !source.isSecret || (shared.preserve && adapted.mode !== undefined)
-      const safeMode = isKept ? checkMode(mode) : makePrivate(checkMode(mode), shared.owner)
-      return new FolderFile(source, path, safeMode, ownerPair(owner), isPrivate)
-    }
-    const part = partFor(declared)
+    const part = new FolderFile(source, path, isInPrivateFolder, ofFiles)
     throwIfIgnored(part)
-    copies.push({
-      ref: { kind: 'file', id: path },
-      matches: found => found !== null && fileChanges(part, found).length === 0 && !findCronBlocker(part),
-      make() {
-        const make = (adapted: typeof declared): Copy => fileOf(partFor(adapted), adapted)
-        const copy = adaptToHost(declared, make, found => modeForCopy(found.mode, source))
-        return source.isSecret ? explainPrivateMode(copy, shared.owner, () => 'found') : copy
-      },
-    })
+    copies.push(part)
   }
   function addDirectory(source: string, path: string, isInPrivateFolder = false): void {
     const isTop = path === shared.path
     // The top one is often a temporary folder, which is always private.
     const isPrivate = !isTop && (statSync(source).mode & 0o001) === 0
     const hidesContent = isPrivate || isInPrivateFolder
+    const prefix = join(source, '/')
     const entries = readdirSync(source, { withFileTypes: true })
       .sort((a, b) => (a.name < b.name ? -1 : 1))
-      .map(entry => ({ entry, localPath: join(source, entry.name), remotePath: `${path}/${entry.name}` }))
+      .map(entry => ({ entry, localPath: prefix + entry.name, remotePath: `${path}/${entry.name}` }))
       .filter(({ remotePath }) => !isExcluded(remotePath))
       .filter(({ entry, remotePath }) => !(entry.name === '.git' && findGitFolder(`${nameOf(remotePath)}/`)))
     const declared = { ...shared, path, ...(mode !== undefined && { mode }) }
@@ -226,22 +209,60 @@ const copyLink = (path: string, target: string): Copy => ({
   puts: current => (current.is === 'absent' && !hasObstacle(path, current) ? { path, target } : undefined),
 })
 
-class FolderFile implements FilePart {
-  readonly source: UploadSource
-  readonly path: string
-  readonly mode: string
-  readonly owner: string
-  readonly isPrivate: boolean
+type FileOptions = Pick<FolderOptions, 'mode' | 'owner' | 'preserve'>
 
-  constructor(source: UploadSource, path: string, mode: string, owner: string, isPrivate: boolean) {
+/** Its content decides whether it is a secret file, so what depends on that is found on demand. */
+class FolderFile implements FilePart, Entry {
+  readonly ref: Ref
+  readonly source: LocalSource
+  readonly path: string
+  readonly owner: string
+  readonly #declared: FileOptions
+  readonly #adapted: FileOptions
+  readonly #isInPrivateFolder: boolean
+
+  constructor(
+    source: LocalSource,
+    path: string,
+    isInPrivateFolder: boolean,
+    declared: FileOptions,
+    adapted = declared,
+  ) {
+    this.ref = { kind: 'file', id: path }
     this.source = source
     this.path = path
-    this.mode = mode
-    this.owner = owner
-    this.isPrivate = isPrivate
+    this.owner = adapted.owner === undefined ? 'root:root' : ownerPair(adapted.owner)
+    this.#declared = declared
+    this.#adapted = adapted
+    this.#isInPrivateFolder = isInPrivateFolder
   }
 
   get content(): Uint8Array {
     return bytesOf(this.source)
+  }
+
+  get mode(): string {
+    const { owner, preserve } = this.#declared
+    const { mode = modeForCopy('0644', this.source) } = this.#adapted
+    const isKept = !this.source.isSecret || (preserve && this.#adapted.mode !== undefined)
+    return isKept ? mode : makePrivate(mode, owner)
+  }
+
+  get isPrivate(): boolean {
+    return this.source.isPrivate || this.source.isSecret || this.#isInPrivateFolder
+  }
+
+  matches(found: PathState | null): boolean {
+    return found !== null && fileChanges(this, found).length === 0 && !findCronBlocker(this)
+  }
+
+  make(): Copy {
+    const { source, path } = this
+    const copy = adaptToHost(
+      { ...this.#declared, path },
+      adapted => fileOf(new FolderFile(source, path, this.#isInPrivateFolder, this.#declared, adapted), adapted),
+      found => modeForCopy(found.mode, source),
+    )
+    return source.isSecret ? explainPrivateMode(copy, this.#declared.owner, () => 'found') : copy
   }
 }

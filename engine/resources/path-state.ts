@@ -83,7 +83,7 @@ list "$(list "$files" | each sha256sum --)" | {
   list "$stats" | grep '^= ' | sort -ut ' ' -k 4,4 | cut -d ' ' -f 6- | each stat --printf '& %u:%g\t%U:%G\n' --
   list "$stats" | grep '^= ' | cut -d ' ' -f 6- |
     each sh -c 'find "$@" -maxdepth 0 -type l -printf "@ %p\n> %l\n" -o ! -writable -printf "? writable %p\n"' sh
-  list "$files" | each lsattr -- 2>/dev/null
+  list "$files" | each lsattr -- 2>/dev/null | grep '^[^ ]*[AadSsu]'
   ${raw(bindMountsScript)}
   ${raw(secretsScript(sh`$(list "$files" | grep -F -- "/\${secret##*/}")`))}
   if list "$stats" | grep -qv '^= '; then for path in $paths; do
@@ -135,6 +135,12 @@ export function readPath(output: string, path: string): PathState | null {
   return null
 }
 
+/** A bind mount. The source is a path within its file system. */
+interface Mount {
+  readonly source: string
+  readonly point: string
+}
+
 /** The output of `pathScript`, by path. */
 interface Index {
   output: string
@@ -142,10 +148,9 @@ interface Index {
   readonly hashes: Map<string, string>
   readonly targets: Map<string, string>
   readonly flags: Map<string, string>
-  /** Bind mounts. The source is a path within its file system. */
-  readonly mounts: { readonly source: string; readonly point: string }[]
+  readonly mounts: Mount[]
   /** Those of all mount namespaces, by the name of their source, if the probe has looked for them. */
-  readonly otherMounts: Map<string, Index['mounts']>
+  readonly otherMounts: Map<string, Mount[]>
   /** Maps marker lines, such as `? user web`, to the detail that follows after a tab. */
   readonly marks: Map<string, string>
   readonly errors: { missing: number; other?: string }
@@ -177,7 +182,8 @@ function indexOf(output: string): Index {
     if (line.startsWith('= ')) {
       const stat = statOf(line)
       stats.set(stat.path, stat)
-    } else if (line.startsWith('@ ')) link = line.slice(2)
+    } else if (/^\\?[0-9a-f]{64} /.test(line)) hashes.set(...hashOf(line))
+    else if (line.startsWith('@ ')) link = line.slice(2)
     else if (line.startsWith('> ')) targets.set(link, line.slice(2))
     else if (/^[!?*~&-] /.test(line)) marks.set(...splitOnce(line, '\t'))
     else if (/^[A-Za-z-]{13,30} \//.test(line)) flags.set(splitOnce(line, ' ')[1], splitOnce(line, ' ')[0])
@@ -185,8 +191,7 @@ function indexOf(output: string): Index {
     else if (line.startsWith('^ ')) {
       const mount = mountOf(line, 1)
       otherMounts.getOrInsert(basename(mount.source), []).push(mount)
-    } else if (/^\\?[0-9a-f]{64} /.test(line)) hashes.set(...hashOf(line))
-    else if (isMissing.test(line)) errors.missing++
+    } else if (isMissing.test(line)) errors.missing++
     else errors.other ??= line
   }
   return latest
@@ -204,7 +209,7 @@ function splitOnce(line: string, separator: string): [string, string] {
 export const unescapeMount = (path: string): string =>
   path.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8)))
 
-function mountOf(line: string, firstField: number): Index['mounts'][number] {
+function mountOf(line: string, firstField: number): Mount {
   const [source = '', point = ''] = line
     .split(' ')
     .slice(firstField, firstField + 2)
@@ -234,34 +239,28 @@ function describe(
   const isReadOnly = marks.has(`? writable ${path}`) || flags.get(path)?.includes('a')
   const owner = names === '-' ? marks.get(`& ${ids}`) : names
   if (owner === undefined) throw new Error(`the owner of ${path} changed while it was read`)
-  const common: PathState = {
-    type,
-    mode,
-    ids,
-    names: owner,
-    ...(isReadOnly && type !== 'symlink' && { readOnly: true }),
+  const state: { -readonly [Key in keyof PathState]: PathState[Key] } = { type, mode, ids, names: owner }
+  if (isReadOnly && type !== 'symlink') state.readOnly = true
+  if (type === 'symlink') {
+    const target = targets.get(path)
+    if (target === undefined) throw new Error(`the link ${path} could not be read`)
+    state.target = target
   }
-  if (type === 'file') {
-    const hash = hashes.get(path)
-    if (hash === undefined) throw new Error(`the content of ${path} could not be read`)
-    const candidates = [...mounts.filter(({ point }) => point !== path), ...(otherMounts.get(basename(path)) ?? [])]
-    const mountedAt = candidates.find(({ source }) => path.endsWith(source))?.point
-    // Other chattr flags are set by the file system, or inherited from the folder.
-    const ownFlags = flags.get(path)?.replace(/[^AdSsu]/g, '')
-    return {
-      ...common,
-      sha256: `sha256:${hash}`,
-      ...(links > 1 && { links }),
-      ...(mounts.some(({ point }) => point === path) && { mountPoint: true }),
-      ...(mountedAt && { mountedAt }),
-      ...(ownFlags && { flags: ownFlags }),
-      ...(marks.has(`* ${path}`) && { secret: true }),
-    }
-  }
-  if (type !== 'symlink') return common
-  const target = targets.get(path)
-  if (target === undefined) throw new Error(`the link ${path} could not be read`)
-  return { ...common, target }
+  if (type !== 'file') return state
+  const hash = hashes.get(path)
+  if (hash === undefined) throw new Error(`the content of ${path} could not be read`)
+  const isSource = ({ source }: Mount): boolean => path.endsWith(source)
+  const mount =
+    mounts.find(mount => mount.point !== path && isSource(mount)) ?? otherMounts.get(basename(path))?.find(isSource)
+  // Other chattr flags are set by the file system, or inherited from the folder.
+  const ownFlags = flags.get(path)?.replace(/[^AdSsu]/g, '')
+  state.sha256 = `sha256:${hash}`
+  if (links > 1) state.links = links
+  if (mounts.some(({ point }) => point === path)) state.mountPoint = true
+  if (mount?.point) state.mountedAt = mount.point
+  if (ownFlags) state.flags = ownFlags
+  if (marks.has(`* ${path}`)) state.secret = true
+  return state
 }
 
 /** For a name with a backslash, sha256sum starts the line with a backslash and doubles those in the name. */

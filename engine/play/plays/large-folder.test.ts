@@ -1,3 +1,5 @@
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, expect, test, vi } from 'vitest'
 import type { ResourceList } from '../../resource/resource.ts'
 import { resources } from '../../resources/catalogue.ts'
@@ -105,6 +107,27 @@ rm -r b/c b/was-folder; mkdir b/was-folder`
     const ofLarge = await playAfter(script, large, declare)
     expect(ofLarge).toEqual(await playAfter(script, small, declare))
     expect(JSON.stringify(ofLarge)).toContain(sign)
+  })
+
+  test('notices the last byte of a file of any size', async () => {
+    const sizes = [1, 65_536, 65_537, 65_538, 200_000]
+    const from = writeFolder({ ...padding, ...Object.fromEntries(sizes.map(size => [size, 'x'.repeat(size)])) })
+    const declare = () => folder({ path: '/srv/sizes', from })
+    await root().sh(`cp -r --no-preserve=mode ${from} /srv/sizes`)
+    expect((await runRole(root().connection, declare)).outcomes).toBe('ok ok')
+    await root().sh(`cd /srv/sizes; sed -i 's/x$/y/' ${sizes.join(' ')}`)
+    expect((await runRole(root().connection, declare)).outcomes).toBe(`ok ok${' changed'.repeat(sizes.length)}`)
+  })
+
+  test('changes nothing if a source vanishes before it is hashed', async () => {
+    const from = writeFolder(large)
+    const { failure } = await runRole(root().connection, () => {
+      const files = folder({ path: '/srv/vanished', from })
+      rmSync(join(from, 'pad/7'))
+      return files
+    })
+    expect(failure).toMatchObject({ code: 'source-changed', message: expect.stringContaining(join(from, 'pad/7')) })
+    expect(await root().sh('ls /srv')).not.toContain('vanished')
   })
 
   test('is one resource while it is in order, and a new mode of one file still counts for freshAfter', async () => {
