@@ -42,7 +42,7 @@ function hashWaiting(): void {
     try {
       waiting.pop()?.digest()
     } catch {
-      // Whoever needs the checksum gets this error.
+      // The next call of digest() reads the file again, and reports the error.
     }
   if (waiting.length > 0) setImmediate(hashWaiting)
 }
