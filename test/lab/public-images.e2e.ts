@@ -198,8 +198,7 @@ async function expectCausesNamed(what: string, others: object): Promise<void> {
     expect.soft(failureWith('workload-failed', result).next, `${name} ${what}`).toContain(advice)
     const named = result.events.find(event => JSON.stringify(event).includes(advice))
     figure(`${name} ${what}, until it is named`, (Date.parse(named?.at ?? '') - began) / 1000, { atMost: 30 }, 's')
-    // A network's failure may pass, so up awaits the kubelet's third attempt.
-    say(`up has ended after ${Math.round(result.seconds)} s`)
+    figure(`${name} ${what}, until up has ended`, result.seconds, { atMost: 30 }, 's')
     await lab.kubectl('delete deployment broken --cascade=foreground --ignore-not-found')
   }
 }
