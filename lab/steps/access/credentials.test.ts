@@ -81,3 +81,13 @@ it.each([
   publishAddresses(run)
   expect([run.facts.get(nodesFact), run.facts.get(ingressAddressesFact)]).toEqual([addresses, addresses])
 })
+
+it('with --limit to a host that is no node, clients get no address of a node that does not exist yet', async () => {
+  const run = createRun({
+    lab: { ...labOf(['nfs', 'node'], { cluster: ['node'], workers: ['node'] }), selected: ['nfs'] },
+    provider: strictProvider({ nfs: runningOnLocalhost, node: { is: 'absent' } }),
+  })
+  await run.hosts.find()
+  publishAddresses(run)
+  expect([run.facts.get(nodesFact), run.facts.get(ingressAddressesFact)]).toEqual([[], []])
+})
