@@ -13,17 +13,22 @@ beforeAll(() =>
   ip netns add $1; ip link add $2 type veth peer name eth0 netns $1
   ip address add $3.1/24 dev $2; ip link set $2 up
   ip -n $1 address add $3.2/24 dev eth0; ip -n $1 link set eth0 up; ip -n $1 route add default via $3.1
+  ip netns exec $1 sysctl --quiet --ignore net.ipv4.tcp_syn_retries=1 net.ipv4.tcp_syn_linear_timeouts=0
 }
 link client eth0 192.0.2; link container docker0 198.51.100; link neighbour br-0a1b 203.0.113
 echo 1 >/proc/sys/net/ipv4/ip_forward
 nft 'table ip nat { chain prerouting { type nat hook prerouting priority dstnat; tcp dport 15432 dnat to 198.51.100.2:5432; }; }'`),
 )
 
-/** Nothing listens, so a connection that gets through is refused at once. One that is dropped times out. */
+/**
+ * Nothing listens, so a connection that gets through is refused. One that is dropped times out, by the kernel's count of
+ * attempts: a limit on the process would also end one that a busy machine is slow to start.
+ */
 async function getsThrough(rules: Partial<Rules>, from: string, to: string): Promise<boolean> {
   const text = renderRules({ allow: [], deny: [], ...rules }) ?? ''
   const answer = await root().sh(sh`echo ${text} | nft -f -
-ip netns exec ${from} timeout 1 bash -c ${`: </dev/tcp/${to}`} 2>&1 || :`)
+ip netns exec ${from} bash -c ${`: </dev/tcp/${to}`} 2>&1 || :`)
+  expect(answer).toMatch(/Connection (refused|timed out)/)
   return answer.includes('Connection refused')
 }
 
