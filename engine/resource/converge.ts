@@ -274,6 +274,7 @@ class ListRun {
     const isAltered = (part: Ref): boolean => this.#alteredBy.size > 0 && this.#alteredBy.has(keyOf(part))
     const { list, added } = this.#parts.add(this.#list, whole, this.#answerOf(whole), isAltered)
     this.#list = list
+    this.#stamps.watch(list, [])
     this.#target.onSplit?.(whole, added.keys())
     const unprobed = [...added.keys()].filter(part => !added.get(part))
     const answers = unprobed.length > 0 ? await this.#target.ask(unprobed) : new Map()

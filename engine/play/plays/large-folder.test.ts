@@ -10,7 +10,7 @@ import { runRole } from '../testing/run-role.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 
-const { attempt, command, file, folder } = resources
+const { attempt, command, directory, file, folder, read } = resources
 const root = usePrivateRoot()
 const longScript = `: '${'ñ'.repeat(200_000)}'\n`
 const writeTree = (folders: number) =>
@@ -102,6 +102,11 @@ rm -r b/c b/was-folder; mkdir b/was-folder`
     ['an attempt', 'rm -r /srv/whole/a; ln -s /srv /srv/whole/a', files => attempt(files), 'symbolic link'],
     ['an earlier command', edits, files => [run('echo new >/srv/whole/a/edited'), files], 'a/edited'],
     ['a later command', ':', files => [files, run('rm /srv/whole/a/mode')], '"failed"'],
+    [
+      'echo old >/srv/whole/a/edited',
+      files => [files, assertion({ ...isEdited, after: files })],
+      '"assertion"',
+    ],
     ['a second declaration', ':', files => [files, file({ path: '/srv/whole/a/mode', content: 'x' })], 'two ways'],
   ])('is planned and changed like a small one, with %s', async (_, script, declare, sign) => {
     const ofLarge = await playAfter(script, large, declare)
@@ -128,6 +133,26 @@ rm -r b/c b/was-folder; mkdir b/was-folder`
     })
     expect(failure).toMatchObject({ code: 'source-changed', message: expect.stringContaining(join(from, 'pad/7')) })
     expect(await root().sh('ls /srv')).not.toContain('vanished')
+  })
+
+  test('loses no restart that a later read declares, if the run ends before that', async () => {
+    const from = writeFolder(large)
+    const play = (mode: string, script: string) =>
+      runRole(root().connection, () => {
+        const data = directory({ path: '/srv/data', mode })
+        const reload = command({ id: 'reload data', run: 'echo >>/srv/reloads', freshAfter: [data] })
+        return [
+          folder({ path: '/srv/before', from }),
+          data,
+          run(script),
+          read({ id: 'v', script: ':' }, () => [reload]),
+        ]
+      })
+    await play('0755', 'rm -f /srv/reloads')
+    await root().sh('rm /srv/before/pad/1?')
+    expect((await play('0750', 'false')).failure).toBeDefined()
+    await play('0750', ':')
+    expect(await root().sh('wc -l </srv/reloads')).toBe('2')
   })
 
   test('is one resource while it is in order, and a new mode of one file still counts for freshAfter', async () => {
