@@ -10,7 +10,7 @@ import { runRole } from '../testing/run-role.ts'
 
 vi.setConfig({ testTimeout: 120_000 })
 
-const { attempt, command, directory, file, folder, read } = resources
+const { assertion, attempt, command, directory, file, folder, read } = resources
 const root = usePrivateRoot()
 const longScript = `: '${'ñ'.repeat(200_000)}'\n`
 const writeTree = (folders: number) =>
@@ -96,6 +96,7 @@ rm -r b/c b/was-folder; mkdir b/was-folder`
   }
 
   const run = (script: string) => command({ id: 'by hand', run: script, always: true })
+  const isEdited = { id: 'edited', script: 'cat /srv/whole/a/edited', expect: 'new', next: 'Upload it.' }
 
   test.each<[string, string, Declare, string]>([
     ['edits on the host', edits, files => files, '"/srv/whole/b/c/lost"'],
@@ -103,6 +104,7 @@ rm -r b/c b/was-folder; mkdir b/was-folder`
     ['an earlier command', edits, files => [run('echo new >/srv/whole/a/edited'), files], 'a/edited'],
     ['a later command', ':', files => [files, run('rm /srv/whole/a/mode')], '"failed"'],
     [
+      'an assertion after it',
       'echo old >/srv/whole/a/edited',
       files => [files, assertion({ ...isEdited, after: files })],
       '"assertion"',
