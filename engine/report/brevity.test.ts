@@ -149,3 +149,10 @@ it('a round of --watch repeats blockers, and otherwise says what the previous on
   expect(round(0, address, next('forward'))).toBeNull()
   expect(round(0, advice, address)).toEqual(['A Service'])
 })
+
+it('a round of --watch that fails repeats the error of another build', () => {
+  const repeats = new Repeats()
+  const other = { ...warning, text: 'Another build has failed too', closing: true } as const
+  const round = (exit: number) => report({ outcome: 'changed', exit, notices: [other] }, { repeats })
+  expect([70, 70, 130, 0].map(exit => round(exit).includes(other.text))).toEqual([true, true, false, false])
+})
