@@ -98,6 +98,20 @@ step('status explains a failed node, and up brings it back', async () => {
 
 step('the solution gets all points', () => paste(8))
 
+step('restart waits for the grace periods of the broker and its servers together', async () => {
+  const addHook = 's/^ *resources:/          lifecycle: { preStop: { sleep: { seconds: 25 } } }\\n&/'
+  await type(sh`sed -i ${addHook} broker/deployment.yaml server/deployment.yaml && andamio up --app practica`)
+  const terminating = 'jsonpath={.items[?(@.metadata.deletionTimestamp)].metadata.labels.app}'
+  const listTerminating = () => type(sh`andamio kubectl get pods -l 'app in (broker, server)' -o ${terminating}`)
+  const restart = type('andamio restart practica')
+  try {
+    await expect.poll(listTerminating, { timeout: 60_000, interval: 1000 }).toBe('broker server server server')
+  } finally {
+    await restart
+  }
+  await expectServed()
+})
+
 step('up and status fail for a port on which nothing listens', async () => {
   await type("sed -i 's/port: 32001,/port: 32001, targetPort: 32000,/' server/service.yaml")
   for (const command of ['up', 'status'])

@@ -236,3 +236,34 @@ step('neither does the signal with which systemd stops the hosts at a logout', a
   await expectAllWrites()
   await expectCleanStart()
 })
+
+/** Needs longer to end than systemd gives a container by default. */
+const slowProgram = `import signal, sys, time
+def end(*_):
+    time.sleep(40)
+    with open("/data/state", "w") as file:
+        file.write("flushed")
+    sys.exit()
+signal.signal(signal.SIGTERM, end)
+print("ready", flush=True)
+signal.pause()`
+
+step('stop gives a pod a grace period of more than 30 s', async () => {
+  const image = await lab.kubectl("get deployment notes -o jsonpath='{.spec.template.spec.containers[0].image}'")
+  const volumeMounts = [{ name: 'data', mountPath: '/data' }]
+  const spec = {
+    nodeName: 'worker1',
+    terminationGracePeriodSeconds: 120,
+    containers: [{ name: 'slow', image: image.trim(), command: ['python', '-c', slowProgram], volumeMounts }],
+    volumes: [{ name: 'data', hostPath: { path: '/srv/slow' } }],
+  }
+  await lab.on('worker1', 'mkdir -p /srv/slow; echo killed >/srv/slow/state')
+  await lab.kubectl(`apply -f - <<'END'\n${JSON.stringify(objectOf('v1', 'Pod', 'slow', { spec }))}\nEND`)
+  await lab.kubectl('wait --for condition=Ready pod/slow --timeout 60s')
+  await expect.poll(() => lab.kubectl('logs slow'), { timeout: 30_000 }).toContain('ready')
+  await lab.succeed('stop')
+  await lab.succeed('up')
+  const state = await lab.on('worker1', 'cat /srv/slow/state')
+  await lab.kubectl('delete pod slow --now')
+  expect(state.trim()).toBe('flushed')
+})
