@@ -7,6 +7,8 @@
  *   npm run bench:day -- --release CHECKOUT [--rounds N]
  *                                   compares with another checkout, which has its node_modules. In each round, both
  *                                   build a lab, use it and remove it, one after the other.
+ *   npm run bench:day -- --release CHECKOUT --project CLONES
+ *                                   the same with the project of four-images.ts, in place of the default lab
  */
 import assert from 'node:assert'
 import { existsSync, readdirSync } from 'node:fs'
@@ -20,6 +22,7 @@ import { TestLab } from '../test/support/lab.ts'
 import { say } from '../test/support/log.ts'
 import { changedIds, project } from '../test/support/run-playbook.ts'
 import { systemCpuSeconds } from './cpu-time.ts'
+import { createProjectLab, expectProjectServed } from './four-images.ts'
 import { guestCpuSeconds } from './guest-cpu.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { currentCommit, medianSeconds, minRounds, type Sample, saveResults } from './results.ts'
@@ -39,6 +42,10 @@ const titles = {
   start: '`up` after `stop`, until the client is served',
   revert: '`checkpoint revert`, until the client is served',
   restore: '`restore`, until the client is served',
+  exec: '`exec all -- true`, which only logs in',
+  project: 'the first `up` of a public project with four images',
+  projectUp: 'a converged `up` of that project',
+  projectStatus: '`status` of that project',
 }
 type Row = keyof typeof titles
 
@@ -51,7 +58,7 @@ interface Contender {
 type DaySample = Sample & { readonly lines?: number }
 
 const { values, positionals } = parseArgs({
-  options: { release: { type: 'string' }, rounds: { type: 'string', default: '1' } },
+  options: { release: { type: 'string' }, project: { type: 'string' }, rounds: { type: 'string', default: '1' } },
   allowPositionals: true,
 })
 const commit = currentCommit()
@@ -76,7 +83,9 @@ async function measure<T>(contender: Contender, row: Row, work: () => Promise<T>
 }
 
 const measureUntilServed = (contender: Contender, row: Row, command: string, ...args: readonly string[]) =>
-  measure(contender, row, () => contender.lab.succeed(command, ...args).then(() => expectServed(contender.lab)))
+  measure(contender, row, () =>
+    contender.lab.succeed(command, '--profile', ...args).then(() => expectServed(contender.lab)),
+  )
 
 function countBuiltImages(): number {
   const folder = join(cacheFolder(), 'images')
@@ -84,13 +93,13 @@ function countBuiltImages(): number {
 }
 
 /** Returns false, and saves no time, if `up` had to build something first. */
-async function measureNewLab(contender: Contender): Promise<boolean> {
+async function measureNewLab(contender: Contender, row: 'new' | 'project' = 'new'): Promise<boolean> {
   const images = countBuiltImages()
-  const [sample, up] = await time(() => contender.lab.succeed('up'))
-  await expectServed(contender.lab)
+  const [sample, up] = await time(() => contender.lab.succeed('up', '--profile'))
+  await (row === 'new' ? expectServed : expectProjectServed)(contender.lab)
   const hasBuilt = changedIds(up).some(id => /^\S+ mirror /.test(id)) || countBuiltImages() > images
-  if (hasBuilt) say('up has built the mirror or an image, so its time is not saved')
-  else record(contender, 'new', sample)
+  if (hasBuilt) say('up has built the mirror or a bundled image, so its time is not saved')
+  else record(contender, row, sample)
   return !hasBuilt
 }
 
@@ -140,35 +149,55 @@ async function measureDay(folder: string | undefined): Promise<void> {
 }
 
 /** Runs a command without `--json`, which would print more. */
-async function measureAsUser(contender: Contender, row: 'up' | 'status'): Promise<void> {
+async function measureAsUser(
+  contender: Contender,
+  row: Row,
+  command: string,
+  ...rest: readonly string[]
+): Promise<void> {
   const { within, program = '', inventory } = contender.lab
-  const [env = '', ...args] = [...within, program, row, '--inventory', inventory]
+  const [env = '', ...args] = [...within, program, command, '--inventory', inventory, ...rest]
   const [sample, { code, stdout, stderr }] = await time(() => runProgram(env, args, { timeoutSeconds: 600 }))
   const lines = `${stderr}${stdout}`.trimEnd().split('\n')
   assert.equal(code, 0, lines.join('\n'))
-  if (row === 'up') assert.match(lines.join('\n'), /^Nothing to do/m)
+  if (command === 'up') assert.match(lines.join('\n'), /^Nothing to do/m)
   record(contender, row, { ...sample, lines: lines.length })
 }
 
-async function measureCheckout(name: Contender['name'], checkout: string): Promise<void> {
-  const lab = new TestLab({ name: 'bench', from: 'local' })
-  const contender = { name, lab }
+async function measureDefaultLab(contender: Contender): Promise<void> {
+  const { lab } = contender
   const backup = join(lab.folder, 'backup.tar.age')
+  await warmUp(lab)
+  for (let round = 0; round < minRounds; round++) {
+    for (const row of ['status', 'up'] as const) await measureAsUser(contender, row, row)
+    await measureAsUser(contender, 'exec', 'exec', 'all', '--', 'true')
+  }
+  await measure(contender, 'stop', () => lab.succeed('stop'))
+  await measureUntilServed(contender, 'start', 'up')
+  await lab.succeed('backup', '--out', backup)
+  await measureUntilServed(contender, 'restore', 'restore', '--yes', backup)
+}
+
+async function measureProject(contender: Contender): Promise<void> {
+  await warmUp(contender.lab)
+  for (let round = 0; round < minRounds; round++) {
+    await measureAsUser(contender, 'projectStatus', 'status')
+    await measureAsUser(contender, 'projectUp', 'up')
+  }
+}
+
+/** Returns false if the new lab had to build a part of the mirror first. */
+async function measureCheckout(name: Contender['name'], checkout: string): Promise<boolean> {
+  const clones = values.project && resolve(values.project)
+  const lab = clones ? createProjectLab(clones) : new TestLab({ name: 'bench', from: 'local' })
+  const contender = { name, lab }
   lab.program = join(checkout, 'playbooks/lib/cli.mjs')
   try {
     // Bundles the sources.
     await lab.run('up', '--check')
-    if (!(await measureNewLab(contender))) {
-      await lab.down()
-      assert(await measureNewLab(contender), 'the second new lab builds nothing')
-    }
-    await warmUp(lab)
-    for (let round = 0; round < minRounds; round++)
-      for (const row of ['status', 'up'] as const) await measureAsUser(contender, row)
-    await measure(contender, 'stop', () => lab.succeed('stop'))
-    await measureUntilServed(contender, 'start', 'up')
-    await lab.succeed('backup', '--out', backup)
-    await measureUntilServed(contender, 'restore', 'restore', '--yes', backup)
+    if (!(await measureNewLab(contender, clones ? 'project' : 'new'))) return false
+    await (clones ? measureProject : measureDefaultLab)(contender)
+    return true
   } finally {
     await lab.end()
   }
@@ -177,7 +206,8 @@ async function measureCheckout(name: Contender['name'], checkout: string): Promi
 async function compareWith(release: string, rounds: number): Promise<void> {
   const checkouts = [['release', resolve(release)] as const, ['andamio', project] as const]
   for (let round = 0; round < rounds; round++)
-    for (const [name, checkout] of round % 2 ? checkouts.toReversed() : checkouts) await measureCheckout(name, checkout)
+    for (const [name, checkout] of round % 2 ? checkouts.toReversed() : checkouts)
+      assert((await measureCheckout(name, checkout)) || (await measureCheckout(name, checkout)), 'the mirror is built')
   for (const [row, { andamio, release }] of samples)
     say(`${titles[row]}: ${(medianSeconds(andamio) / medianSeconds(release)).toFixed(2)} of the release's time`)
 }
