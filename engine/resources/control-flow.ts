@@ -23,7 +23,7 @@ export interface ReadOptions {
 
 /**
  * Reads a value from the host, after the resources before it were applied. `then` gets the output without its final
- * newlines, and returns the resources that depend on it. Probing those takes one more round trip.
+ * newlines, and returns the resources that depend on it. Reading their state takes one more round trip.
  */
 export function read(
   { id, script, user, after, timeoutSeconds = 10 }: ReadOptions,

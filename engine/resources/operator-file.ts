@@ -13,7 +13,7 @@ const mode = '0600'
 const ignoredErrors = ['ENOTEMPTY', 'ENOTDIR', 'EBUSY', 'ENOENT']
 
 /**
- * A file on this machine, readable only for the operator: 0600, in a folder that is created with 0700 if it is missing.
+ * A file on this machine, readable only for you: 0600, in a folder that is created with 0700 if it is missing.
  */
 export function operatorFile(path: string, content: Content): Resource<FileState, undefined> {
   return {

@@ -69,7 +69,7 @@ it('accepts the entries of the guide', () => {
   expect(entries.map(text => Object.keys(apps.parse(parse(text).apps)))).toEqual([
     ['shop', 'vote', 'cache'],
     ['practica'],
-    ['raft'],
+    ['tally'],
     ['shop'],
     ['shop', 'cert-manager', 'keda'],
   ])

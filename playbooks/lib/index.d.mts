@@ -94,7 +94,7 @@ declare const sharedFlags: {
   };
   readonly pruneData: {
     readonly flags: '--prune-data';
-    readonly help: 'also let pruning remove volumes, claims, namespaces and definitions';
+    readonly help: 'also let pruning remove volumes, claims, namespaces and CRDs';
   };
   readonly verbose: {
     readonly flags: '-v, --verbose';
@@ -1658,7 +1658,7 @@ interface ReadOptions {
 }
 /**
  * Reads a value from the host, after the resources before it were applied. `then` gets the output without its final
- * newlines, and returns the resources that depend on it. Probing those takes one more round trip.
+ * newlines, and returns the resources that depend on it. Reading their state takes one more round trip.
  */
 declare function read({ id, script, user, after, timeoutSeconds }: ReadOptions, then: (output: string) => ResourceList): Resource<string>;
 interface AttemptOptions {
@@ -2106,7 +2106,7 @@ type FileState = {
   readonly mode: string;
 };
 /**
- * A file on this machine, readable only for the operator: 0600, in a folder that is created with 0700 if it is missing.
+ * A file on this machine, readable only for you: 0600, in a folder that is created with 0700 if it is missing.
  */
 declare function operatorFile(path: string, content: Content): Resource<FileState, undefined>;
 /**

@@ -42,7 +42,7 @@ export const sharedFlags = /** @type {const} */ ({
     flags: '--take-over <host>',
     help: 'reset this host although it is a node of another cluster (repeatable)',
   },
-  pruneData: { flags: '--prune-data', help: 'also let pruning remove volumes, claims, namespaces and definitions' },
+  pruneData: { flags: '--prune-data', help: 'also let pruning remove volumes, claims, namespaces and CRDs' },
   verbose: { flags: '-v, --verbose', help: 'one line per host, with unchanged resources and the output of commands' },
   json: { flags: '--json', help: 'one event per line on stdout; messages go to stderr' },
   junit: { flags: '--junit <file>', help: 'write a JUnit report' },
