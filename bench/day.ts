@@ -84,7 +84,7 @@ async function measure<T>(contender: Contender, row: Row, work: () => Promise<T>
 
 const measureUntilServed = (contender: Contender, row: Row, command: string, ...args: readonly string[]) =>
   measure(contender, row, () =>
-    contender.lab.succeed(command, '--profile', ...args).then(() => expectServed(contender.lab)),
+    contender.lab.succeed(command, ...args).then(() => expectServed(contender.lab)),
   )
 
 function countBuiltImages(): number {
@@ -173,7 +173,7 @@ async function measureDefaultLab(contender: Contender): Promise<void> {
     await measureAsUser(contender, 'exec', 'exec', 'all', '--', 'true')
   }
   await measure(contender, 'stop', () => lab.succeed('stop'))
-  await measureUntilServed(contender, 'start', 'up')
+  await measureUntilServed(contender, 'start', 'up', '--profile')
   await lab.succeed('backup', '--out', backup)
   await measureUntilServed(contender, 'restore', 'restore', '--yes', backup)
 }
