@@ -22,7 +22,7 @@ import { TestLab } from '../test/support/lab.ts'
 import { say } from '../test/support/log.ts'
 import { changedIds, project } from '../test/support/run-playbook.ts'
 import { systemCpuSeconds } from './cpu-time.ts'
-import { createProjectLab, expectProjectServed } from './four-images.ts'
+import { createProjectLab, editProject, expectProjectServed } from './four-images.ts'
 import { guestCpuSeconds } from './guest-cpu.ts'
 import { writePerformancePage } from './performance-page.ts'
 import { currentCommit, medianSeconds, minRounds, type Sample, saveResults } from './results.ts'
@@ -45,6 +45,7 @@ const titles = {
   exec: '`exec all -- true`, which only logs in',
   project: 'the first `up` of a public project with four images',
   projectUp: 'a converged `up` of that project',
+  projectPlan: 'its plan after an edit',
   projectStatus: '`status` of that project',
 }
 type Row = keyof typeof titles
@@ -83,9 +84,7 @@ async function measure<T>(contender: Contender, row: Row, work: () => Promise<T>
 }
 
 const measureUntilServed = (contender: Contender, row: Row, command: string, ...args: readonly string[]) =>
-  measure(contender, row, () =>
-    contender.lab.succeed(command, ...args).then(() => expectServed(contender.lab)),
-  )
+  measure(contender, row, () => contender.lab.succeed(command, ...args).then(() => expectServed(contender.lab)))
 
 function countBuiltImages(): number {
   const folder = join(cacheFolder(), 'images')
@@ -159,8 +158,9 @@ async function measureAsUser(
   const [env = '', ...args] = [...within, program, command, '--inventory', inventory, ...rest]
   const [sample, { code, stdout, stderr }] = await time(() => runProgram(env, args, { timeoutSeconds: 600 }))
   const lines = `${stderr}${stdout}`.trimEnd().split('\n')
-  assert.equal(code, 0, lines.join('\n'))
-  if (command === 'up') assert.match(lines.join('\n'), /^Nothing to do/m)
+  const isPlan = rest.includes('--check')
+  assert.equal(code, isPlan ? 2 : 0, lines.join('\n'))
+  if (command === 'up' && !isPlan) assert.match(lines.join('\n'), /^Nothing to do/m)
   record(contender, row, { ...sample, lines: lines.length })
 }
 
@@ -184,6 +184,8 @@ async function measureProject(contender: Contender): Promise<void> {
     await measureAsUser(contender, 'projectStatus', 'status')
     await measureAsUser(contender, 'projectUp', 'up')
   }
+  editProject(contender.lab)
+  await measureAsUser(contender, 'projectPlan', 'up', '--check')
 }
 
 /** Returns false if the new lab had to build a part of the mirror first. */

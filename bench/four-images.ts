@@ -3,8 +3,8 @@
  * Only its base image is changed, to one of the mirror.
  */
 import assert from 'node:assert'
-import { globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { appendFileSync, globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { cacheFolder } from '../engine/state/folders.ts'
 import { checkOut } from '../test/support/apps/public-projects.ts'
 import { TestLab } from '../test/support/lab.ts'
@@ -26,8 +26,13 @@ export function createProjectLab(clones: string): TestLab {
     writeFileSync(file, readFileSync(file, 'utf8').replace(/FROM \S+/, 'FROM node:26-trixie-slim'))
   const images = builds.map(name => [`amolkhetan/micro-services_${name}`, join(folder, 'Microservices', name)])
   const entry = { manifests: join(folder, 'k8s'), images: Object.fromEntries(images) }
-  writeFileSync(lab.inventory, `apps: ${JSON.stringify({ shop: entry })}\n`, { flag: 'a' })
+  appendFileSync(lab.inventory, `apps: ${JSON.stringify({ shop: entry })}\n`)
   return lab
+}
+
+export function editProject(lab: TestLab): void {
+  const program = join(lab.folder, basename(source.repository), 'Microservices/user-service/app.js')
+  appendFileSync(program, '\n// edited\n')
 }
 
 /** The gateway passes each request on to one of the other three. */
