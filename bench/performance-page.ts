@@ -186,8 +186,9 @@ function renderComparedDay(all: readonly Results[]): string | undefined {
   if (!run) return undefined
   return `${formatComparison(run.cells, { andamio: ['andamio'], 'the previous release': ['release'] })}
 
-The default lab of five User Mode Linux hosts
-${formatSource('npm run bench:day -- --release CHECKOUT', run, Math.min(...run.cells.map(roundsOf)))}.`
+The default lab of five User Mode Linux hosts, and [a public project](../bench/four-images.ts) on one host, with empty build caches
+${formatSource('npm run bench:day -- --release CHECKOUT [--project CLONES]', run, Math.min(...run.cells.map(roundsOf)))}.
+Single samples, as the long times are, vary by a fifth.`
 }
 
 function renderKubectl(all: readonly Results[]): string | undefined {
