@@ -184,7 +184,9 @@ Single samples vary by a fifth.`
 function renderComparedDay(all: readonly Results[]): string | undefined {
   const run = findRun(all, 'compared-up', /^compared-/)
   if (!run) return undefined
-  return `${formatComparison(run.cells, { andamio: ['andamio'], 'the previous release': ['release'] })}
+  const isOfProject = ({ cell }: ScenarioResult): number => Number(cell.startsWith('compared-project'))
+  const cells = run.cells.toSorted((one, other) => isOfProject(one) - isOfProject(other))
+  return `${formatComparison(cells, { andamio: ['andamio'], 'the previous release': ['release'] })}
 
 The default lab of five User Mode Linux hosts, and [a public project](../bench/four-images.ts) on one host, with empty build caches
 ${formatSource('npm run bench:day -- --release CHECKOUT [--project CLONES]', run, Math.min(...run.cells.map(roundsOf)))}.
