@@ -42,9 +42,9 @@ async function sourceFiles(): Promise<Record<string, string>> {
   const files: Record<string, string> = { 'arch/um/os-Linux/start_up.c': '"seccomp=<on/auto/off>\\n"\n' }
   for (const patch of (await sourceInputs(cache)).patches)
     for (const part of patch.split(/^--- a\//m).slice(1)) {
-      const lines = part.split('\n')
-      const old = lines.slice(2).filter(line => /^[ -]/.test(line))
-      files[lines[0] ?? ''] = `${old.map(line => line.slice(1)).join('\n')}\n`
+      const [path = '', , ...lines] = part.split('\n')
+      const old = lines.filter(line => /^[ -]/.test(line))
+      files[path] = `${files[path] ?? ''}${old.map(line => line.slice(1)).join('\n')}\n`
     }
   return files
 }
