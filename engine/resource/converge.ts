@@ -4,7 +4,7 @@ import { runBatch, takeWhile } from './batch.ts'
 import { findFolderEnd, lookAhead, uploadGroupOf } from './bundle.ts'
 import { isRescuable, notConverged, stateUnknown } from './converge-errors.ts'
 import { type ListTarget, verifyAll } from './list-target.ts'
-import { ListedParts } from './parts.ts'
+import { ListedParts, refsOf } from './parts.ts'
 import { keyOf, outdatedBy, ProbeAges } from './probe-ages.ts'
 import {
   type Absent,
@@ -191,7 +191,7 @@ class ListRun {
     this.#target = target
     this.#listener = listener
     this.#will = {
-      change: other => target.changed.has(keyOf(other)),
+      change: other => refsOf(other).some(ref => target.changed.has(keyOf(ref))),
       earlier: () => [...this.#unknown, ...[...target.changed].map(refOf)],
     }
   }

@@ -1,6 +1,5 @@
 import { withSizeLimit } from '../resource/host-query.ts'
 import { type Eventual, known, Late } from '../resource/late.ts'
-import { refsOf } from '../resource/parts.ts'
 import { present, type Ref, type Resource } from '../resource/resource.ts'
 import { compare } from './content.ts'
 
@@ -30,7 +29,7 @@ export function assertion({ id, script, expect, next, after = [] }: AssertionOpt
     },
     refuse(current, will) {
       const expected = known(expect)
-      if (expected === undefined || after.flatMap(refsOf).some(other => will.change(other))) return undefined
+      if (expected === undefined || after.some(other => will.change(other))) return undefined
       return {
         code: 'assertion-failed',
         message: `Assertion failed: ${id}`,

@@ -109,6 +109,15 @@ rm -r b/c b/was-folder; mkdir b/was-folder`
       files => [files, assertion({ ...isEdited, after: files })],
       '"assertion"',
     ],
+    [
+      'a read after it',
+      'echo old >/srv/whole/a/edited',
+      files => [
+        files,
+        read({ id: 'edited', script: isEdited.script, after: files }, text => [run(`test ${text} = new`)]),
+      ],
+      '"read"',
+    ],
     ['a second declaration', ':', files => [files, file({ path: '/srv/whole/a/mode', content: 'x' })], 'two ways'],
   ])('is planned and changed like a small one, with %s', async (_, script, declare, sign) => {
     const ofLarge = await playAfter(script, large, declare)
