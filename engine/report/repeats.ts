@@ -1,3 +1,4 @@
+import { exitCode } from '../errors.ts'
 import type { Notice, Reporter } from './events.ts'
 import { hasSucceeded } from './run-summary.ts'
 
@@ -16,20 +17,17 @@ export class Repeats {
   /** Wraps the reporter of one run. */
   omitFrom(reporter: Reporter): Reporter {
     const current = new Map<string, Notice>()
-    const omitted: Notice[] = []
     return {
       on: event => {
         if (event.type === 'notice' && mayBeLeftOut(event)) {
           const key = `${event.entry?.key}\0${event.text}`
           current.set(key, event)
-          if (this.#said.has(key)) {
-            omitted.push(event)
-            return
-          }
+          if (this.#said.has(key)) return
         }
         if (event.type === 'run.end') {
-          const hasFailed = !hasSucceeded(event) && event.exit !== 130
-          if (hasFailed) for (const notice of omitted.filter(mayExplainFailure)) reporter.on(notice)
+          const hasFailed = !hasSucceeded(event) && event.exit !== exitCode.interrupted
+          for (const [key, notice] of current)
+            if (hasFailed && this.#said.has(key) && mayExplainFailure(notice)) reporter.on(notice)
           // A run that ends early suggests no commands, and may not have come to all that still holds.
           const printed = [...current].flatMap(([key, { entry }]) => (entry?.kind === 'next' ? [] : key))
           this.#said = new Set(hasSucceeded(event) ? current.keys() : [...this.#said, ...printed])
