@@ -3,10 +3,10 @@
  * Only its base image is changed, to one of the mirror.
  */
 import assert from 'node:assert'
-import { appendFileSync, globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdirSync, symlinkSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { cacheFolder } from '../engine/state/folders.ts'
-import { checkOut } from '../test/support/apps/public-projects.ts'
+import { checkOut, useMirrorBases } from '../test/support/apps/public-projects.ts'
 import { TestLab } from '../test/support/lab.ts'
 
 const builds = ['gateway', 'order', 'product', 'user'].map(name => `${name}-service`)
@@ -22,8 +22,7 @@ export function createProjectLab(clones: string): TestLab {
   mkdirSync(join(lab.cacheHome, 'andamio'), { recursive: true })
   symlinkSync(join(cacheFolder(), 'mirror'), join(lab.cacheHome, 'andamio/mirror'))
   const folder = checkOut(source, clones, lab.folder)
-  for (const file of globSync(join(folder, '**/Dockerfile')))
-    writeFileSync(file, readFileSync(file, 'utf8').replace(/FROM \S+/, 'FROM node:26-trixie-slim'))
+  useMirrorBases(folder)
   const images = builds.map(name => [`amolkhetan/micro-services_${name}`, join(folder, 'Microservices', name)])
   const entry = { manifests: join(folder, 'k8s'), images: Object.fromEntries(images) }
   appendFileSync(lab.inventory, `apps: ${JSON.stringify({ shop: entry })}\n`)

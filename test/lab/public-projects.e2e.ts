@@ -4,7 +4,7 @@
  * npm run e2e -- public-projects FOLDER      with the clones that programs/projects.e2e.ts takes
  */
 import assert from 'node:assert'
-import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import { afterAll, expect } from 'vitest'
 import { parse, stringify } from 'yaml'
@@ -12,7 +12,7 @@ import { sh } from '../../engine/shell/sh.ts'
 import { suiteNeeds } from '../../engine/testing/needs.ts'
 import { answerOnTerminal } from '../../lab/testing/init-terminal.ts'
 import { stepsForBase } from '../../mirror/base-images.ts'
-import { answerAs, checkOut, publicProjects } from '../support/apps/public-projects.ts'
+import { answerAs, checkOut, publicProjects, useMirrorBases } from '../support/apps/public-projects.ts'
 import { firstUp } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
 import { runScript, useOrdinaryUser, wholeMirror } from '../support/ordinary-user.ts'
@@ -47,10 +47,7 @@ async function init(owner: string) {
   assert(clones, 'a folder with the clones is given')
   const label = publicProjects.find(({ repository }) => repository.startsWith(`${owner}/`)) ?? assert.fail(owner)
   const folder = checkOut(label, resolve(clones), join(work, owner))
-  for (const file of globSync(join(folder, '**/Dockerfile'))) {
-    const text = readFileSync(file, 'utf8').replace(/FROM node:\S+/, 'FROM node:26-trixie-slim')
-    writeFileSync(file, text.replace(/FROM python:\S+/, 'FROM python:3.13-slim'))
-  }
+  useMirrorBases(folder)
   await runScript([], sh`chown -R ${user.uid}:${user.uid} ${work}`)
   const out = join(work, `${owner}.yaml`)
   const command = [...andamio, 'init', folder, '--from', 'single', '--out', out]

@@ -3,7 +3,7 @@
  * all but `findings` from the project's README and files, before `init` first ran on it.
  */
 import { execFileSync } from 'node:child_process'
-import { mkdirSync } from 'node:fs'
+import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import type { AppEntry } from '../../../engine/inventory/app-entry.ts'
 
@@ -222,3 +222,11 @@ export const answerAs =
     if (answer === undefined || answer.startsWith('helm ')) return `${answer ?? ''}\r`
     return `${new RegExp(`^ +(\\d+)\\) .*${RegExp.escape(answer)}`, 'm').exec(question)?.[1] ?? ''}\r`
   }
+
+/** Replaces a project's base images by those that the mirror makes. */
+export function useMirrorBases(folder: string): void {
+  for (const file of globSync(join(folder, '**/Dockerfile'))) {
+    const text = readFileSync(file, 'utf8').replace(/FROM node:\S+/, 'FROM node:26-trixie-slim')
+    writeFileSync(file, text.replace(/FROM python:\S+/, 'FROM python:3.13-slim'))
+  }
+}
