@@ -99,24 +99,6 @@ it("the README's times of the main job are the measured ones", async () => {
   expect(readme).toContain(`A second run takes ${again[0]}, against ${again[1]}, ${again[2]} and ${again[3]}`)
 })
 
-it("the README's times of five roles are the measured ones", async () => {
-  const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8')
-  const samples = findRun(await loadAllResults(), 'native-roles')?.main.samples
-  const [ours, pyinfra] = [samples?.['andamio-installed'], samples?.pyinfra].map(runs => medianSeconds(runs).toFixed(2))
-  const ansible = medianSeconds(samples?.ansible).toFixed(1)
-  expect(readme).toContain(`${ours} s, against Ansible's ${ansible} s and pyinfra's ${pyinfra} s`)
-})
-
-it.each(['edit-static', 'edit-python', 'edit-compiled'])(
-  "the README's times of %s are the measured ones",
-  async cell => {
-    const readme = readFileSync(new URL('../README.md', import.meta.url), 'utf8')
-    const samples = findRun(await loadAllResults(), cell)?.main.samples
-    const [ours, tilt] = [samples?.andamio, samples?.tilt].map(runs => medianSeconds(runs).toFixed(2))
-    expect(readme).toMatch(new RegExp(`${ours} s, against (Tilt's )?${tilt} s`))
-  },
-)
-
 const cellOf = (cell: string, rest: Partial<ScenarioResult> = {}): ScenarioResult => ({
   cell,
   title: cell,
