@@ -9,6 +9,7 @@ import { exitCode } from '../../engine/errors.ts'
 import { optionsOf } from '../../engine/play/arguments/options.ts'
 import { readOptions } from '../../engine/play/arguments/read-options.mjs'
 import { Sink } from '../../engine/report/samples/sink.ts'
+import { writeFiles } from '../../engine/testing/files.ts'
 import { writeFolder } from '../../engine/testing/scratch.ts'
 import { loadCommand } from '../program/commands.mjs'
 import { loadLab } from '../program/load-lab.ts'
@@ -109,6 +110,21 @@ test.each(roles)('$page: the role $file can be planned', async ({ page, file }) 
   const { args, env } = writeProject(page, { ...lab, roles: [{ role: `./${file}`, on: 'web' }] })
   const { exit, stdout, stderr } = await runInProcess('up', args, env)
   expect(exit, stdout + stderr).toBeOneOf(planned)
+})
+
+test("the README's line applies its role from a checkout's inventory, and an error gives that path", async () => {
+  const [, line = ''] = /`(roles: .*?)`/.exec(read('README.md')) ?? []
+  const { folder, env } = writeProject('README.md', {})
+  const role = roles.find(({ page }) => page === 'README.md')?.file ?? ''
+  const plan = (added: string) => {
+    writeFiles(folder, {
+      'roles/web/role.mjs': readFileSync(join(folder, role)),
+      'inventory/local.yaml': `${stringify(defaultLab)}${added}`,
+    })
+    return runInProcess('up', ['--check', '--verbose', '--inventory', 'inventory/local.yaml'], env)
+  }
+  expect(await plan(line)).toMatchObject({ exit: expect.toBeOneOf(planned), stdout: expect.stringContaining('nginx') })
+  expect((await plan(line.replace('../', './'))).stderr).toContain('so write ../roles/web.')
 })
 
 test.each(playbooks)('$page: the playbook $file can be planned', async ({ page, file }) => {

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { dirname, join, resolve } from 'node:path'
+import { dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { AndamioError, usageError } from '../../errors.ts'
 import { assertNotMisnamed } from '../../inventory/near-names.ts'
@@ -37,7 +37,9 @@ export async function loadRole(
   if (file === undefined)
     throw invalid(
       `relative to ${folder}, it is not a file, a folder with ${mainFiles.join(' or ')}, or an installed package`,
-      'Correct the path, or install the package.',
+      findFile(resolve(name))
+        ? `The path starts at the inventory's folder, so write ${relative(folder, resolve(name))}.`
+        : 'Correct the path, or install the package.',
     )
   const { default: role } = await importUserModule(file, invalid)
   if (!isDefinedRole(role) || typeof role.name !== 'string' || typeof role.resources !== 'function')

@@ -31,7 +31,7 @@ export function writeRole(name: string): ExitCode {
 
 Try it on a scratch host:
   ${calledAs('test')} ${folder}
-To have \`up\` apply it, add to your inventory:
+To have \`up\` apply it, add this to an inventory in this folder, such as andamio.yaml:
   roles:
     - { role: ./${folder}, on: all }
 `)
