@@ -5,6 +5,7 @@ import { expect } from 'vitest'
 import { sh } from '../../engine/shell/sh.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
 import { expectShown, readSection } from '../support/first-lab.ts'
+import { installGlobally } from '../support/global-install.ts'
 import { firstUp } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
 import { useOrdinaryUser, wholeMirror } from '../support/ordinary-user.ts'
@@ -38,9 +39,8 @@ async function expectServed(): Promise<void> {
 }
 
 step('init describes the project, and its plan has no finding', async () => {
-  // In place of section 1, which the test `package` covers.
-  await user.sh(sh`cp -r test/support/assignment/practica ${folder}; mkdir -p ~/.local/bin
-ln -sf "$PWD/playbooks/lib/cli.mjs" ~/.local/bin/andamio`)
+  await user.sh(sh`cp -r test/support/assignment/practica ${folder}`)
+  await installGlobally(user)
   await paste(2)
   expect(await type('andamio up --check --strict; [ $? = 2 ]')).not.toMatch(/WARNINGS|WILL NOT WORK/)
 })

@@ -15,6 +15,7 @@ import { sh } from '../../engine/shell/sh.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { writeGuideProject } from '../../lab/testing/guide-project.ts'
 import { listReleasesWith } from '../../lab/testing/releases.ts'
+import { installGlobally } from '../support/global-install.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
 import { leftovers } from '../support/local-lab.ts'
 import { figure, say } from '../support/log.ts'
@@ -248,15 +249,9 @@ describe('installed once by an ordinary user', () => {
   const type = (script: string) =>
     user.sh(sh`mkdir -p ~/work; cd ~/work; PATH=~/.local/bin:$PATH bash -ec ${script} 2>&1`)
   const { version } = JSON.parse(readFileSync(join(project, 'package.json'), 'utf8'))
-  let install: (source: string) => Promise<string>
 
   step("the manual's command works from the checkout, and names the line for the PATH", async () => {
-    const manual = await readFile(join(project, 'docs/guides/package.md'), 'utf8')
-    const [command = ''] = /^npm install --global .*/m.exec(manual) ?? []
-    const registry = (await succeeds(project, ['npm', 'config', 'get', 'registry'])).trim()
-    await user.sh(sh`printf 'registry=%s\nprefer-offline=true\n' ${registry} >~/.npmrc`)
-    install = source => user.sh(sh`bash -c ${command.replace('../andamio', sh`${source}`)} 2>&1`)
-    const output = await install('../andamio')
+    const output = await installGlobally(user)
     expect(output).toContain(`  export PATH="$HOME/.local/bin:$PATH"\n${version}`)
     expect(await type('andamio --version')).toBe(version)
   })
@@ -280,7 +275,7 @@ describe('installed once by an ordinary user', () => {
     await succeeds(user.home, ['chown', '-R', String(user.uid), 'andamio.git'])
     for (const source of [join(user.home, 'andamio.tgz'), `git+file://${user.home}/andamio.git`]) {
       await type('npm uninstall --global --prefix ~/.local andamio; test ! -e ~/.local/bin/andamio')
-      await install(source)
+      await installGlobally(user, source)
       expect(await type('andamio up --help'), source).toContain('Usage: andamio up')
     }
   })
