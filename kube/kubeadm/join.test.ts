@@ -46,7 +46,7 @@ const joined: JoinState = {
   ca,
   kubelet: 'active',
 }
-const node = { uid: '1', machineId, ready: true, why: '', cordoned: false }
+const node = { uid: '1', machineId, ready: true, why: '', cordoned: false, address: '10.0.0.99' }
 const member: Worker = { ...joined, clusterCa: ca, node }
 
 const wish = {
@@ -176,6 +176,18 @@ describe('the difference', () => {
     expect(refusal(twin)).toBe('duplicate-node')
     expect(refusal(twin, true)).toBe('duplicate-node')
     expect(changes(twin)).toEqual(['node: a machine that is gone'])
+  })
+
+  test('does not refuse a host that was created again, while its earlier node is still Ready', () => {
+    expect(refusal({ ...member, ...blank, node: { ...node, machineId: 'f', address: '10.0.0.11' } })).toBeUndefined()
+  })
+
+  test('deletes no node of another machine that stays Ready', async () => {
+    const timeout = new AndamioError({ code: 'wait-timeout', message: 'Timed out', next: '' }, exitCode.failed)
+    const api = { until: () => Promise.reject(timeout) }
+    const twin = present({ ...member, ...blank, node: { ...node, machineId: 'f', address: '10.0.0.11' } })
+    const done = kubeadmJoin({ ...wish, takeOver: false }).apply({ on: async () => api } as never, twin)
+    await expect(done).rejects.toMatchObject({ failure: { code: 'duplicate-node' } })
   })
 
   test('accepts a host if the machine with its name is gone, or if it has joined only partly', () => {

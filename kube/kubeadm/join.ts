@@ -1,6 +1,6 @@
 import { randomInt, X509Certificate } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { AndamioError } from '../../engine/errors.ts'
+import { AndamioError, exitCode } from '../../engine/errors.ts'
 import type { Change, Failure, HostLoss } from '../../engine/report/events.ts'
 import type { HostWriter } from '../../engine/resource/host.ts'
 import type { Late } from '../../engine/resource/late.ts'
@@ -56,6 +56,8 @@ export type Worker = JoinState & { readonly clusterCa: string | null; readonly n
 
 const joinLimitSeconds = 900
 const readyLimitSeconds = 600
+/** Kubernetes notices a lost node after 50 s. */
+const goneLimitSeconds = 120
 const maxAttempts = 3
 
 /**
@@ -86,7 +88,8 @@ export function kubeadmJoin(desired: KubeadmJoin): Resource<Worker> {
       if (current.is === 'absent') return findForeignAddress(desired)
       if (isForeign(current.state) && !takeOver) return foreignNode(host)
       const { node } = current.state
-      return node?.ready && isOtherMachine(current.state)
+      // A machine that had this host's address is gone, although its node may not show that yet.
+      return node?.ready && isOtherMachine(current.state) && node.address !== desired.address.value
         ? duplicateNode(host, node.machineId)
         : findForeignAddress(desired)
     },
@@ -98,6 +101,7 @@ export function kubeadmJoin(desired: KubeadmJoin): Resource<Worker> {
         if (current.state.node?.cordoned) await api.patch(nodeOf(host), { spec: { unschedulable: null } })
       } else {
         if (current.is === 'present' && hasPods(current.state)) await api.consent(await findDrainLosses(api, host))
+        if (current.is === 'present') await untilOtherMachineIsGone(api, host, current.state)
         await desired.controlPlane?.leave(on)
         if (current.is === 'present') await clear(on, api, current.state)
         await join(on, api, desired)
@@ -154,6 +158,21 @@ function differences(worker: Worker): readonly Change[] {
   if (!node?.ready) changes.push({ attribute: 'node', before: 'not ready', after: 'ready' })
   if (node?.cordoned) changes.push({ attribute: 'scheduling', before: 'cordoned', after: 'open' })
   return changes
+}
+
+/** A host can be created again before Kubernetes has noticed that the earlier one is lost. */
+async function untilOtherMachineIsGone(api: ClusterWriter, host: string, worker: Worker): Promise<void> {
+  if (!worker.node?.ready || !isOtherMachine(worker)) return
+  const check = async (): Promise<true | string> => {
+    const node = await api.get<Node>(nodeOf(host))
+    return !node || !nodeReadiness(node).ready || 'its node is still Ready'
+  }
+  try {
+    await api.until(`the cluster to notice that the earlier ${host} is gone`, goneLimitSeconds, check)
+  } catch (error) {
+    if (!(error instanceof AndamioError) || error.failure.code !== 'wait-timeout') throw error
+    throw new AndamioError(duplicateNode(host, worker.node.machineId), exitCode.failed, { cause: error })
+  }
 }
 
 async function clear(on: HostWriter, api: ClusterWriter, worker: Worker): Promise<void> {
@@ -384,6 +403,7 @@ type NodeState = {
   readonly node: {
     readonly uid: string
     readonly machineId: string
+    readonly address?: string | undefined
     readonly ready: boolean
     readonly why: string
     /** Cordoned by an interrupted removal or upgrade. A user's own cordon stays. */
@@ -442,6 +462,7 @@ const nodeStateProbe = (name: string, isControlPlane: boolean): ApiProbe<NodeSta
 const summarizeNode = (node: Node): NonNullable<NodeState['node']> => ({
   uid: node.metadata.uid ?? '',
   machineId: node.status.nodeInfo?.machineID ?? '',
+  address: node.status.addresses?.find(({ type }) => type === 'InternalIP')?.address,
   cordoned: node.spec.unschedulable === true && isSetByUs(node, 'spec', 'unschedulable'),
   ...nodeReadiness(node),
 })
