@@ -10,7 +10,8 @@ const checkout = '../andamio'
 
 /** Returns what the command prints. `source` is a checkout, an archive or a git URL. */
 export function installGlobally(user: ReturnType<typeof defineOrdinaryUser>, source = checkout): Promise<string> {
-  const [command = ''] = /^npm install --global .*/m.exec(readFileSync(join(project, 'docs/guides/package.md'), 'utf8')) ?? []
+  const [command = ''] =
+    /^npm install --global .*/m.exec(readFileSync(join(project, 'docs/guides/package.md'), 'utf8')) ?? []
   const registry = execFileSync('npm', ['config', 'get', 'registry'], { encoding: 'utf8' }).trim()
   return user.sh(sh`printf 'registry=%s\nprefer-offline=true\n' ${registry} >~/.npmrc
 bash -c ${command.replace(checkout, sh`${source}`)} 2>&1`)
