@@ -5,16 +5,13 @@
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { expect } from 'vitest'
 import { sh } from '../../engine/shell/sh.ts'
 import { cacheFolder } from '../../engine/state/folders.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { stepsForBase } from '../../mirror/base-images.ts'
-import { crictlProgram } from '../../mirror/go-modules.ts'
-import { hostImages } from '../../mirror/host-image.ts'
-import { mirrorSteps } from '../../mirror/steps.ts'
 import { FileUser } from '../support/day/student.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
@@ -28,7 +25,7 @@ const isOf090 = commit === 'a1af80fe'
 
 /** The user has the Node of that release only. */
 const base = `docker.io/library/node:${isOf090 ? 24 : 26}-trixie-slim`
-const user = useOrdinaryUser([...mirrorSteps, ...stepsForBase(base), crictlProgram], 'returning')
+const user = useOrdinaryUser(stepsForBase(base), 'returning')
 const lab = useNewLab({ name: 'takeover', from: 'local', user, inventory: { apps: { notes: './notes' } } })
 const release = join(lab.folder, 'release')
 const backup = join(lab.folder, 'backup.tar.age')
@@ -39,6 +36,21 @@ async function runRelease(playbook: string, ...args: readonly string[]): Promise
   const { exit, seconds } = await runPlaybook(playbook, ['--inventory', lab.inventory, ...args], {}, within)
   expect(exit, `exit status of ${playbook}`).toBe(0)
   say(`${playbook} of the release: ${Math.round(seconds)} s`)
+}
+
+/** The user gets the parts that root has built with the release, and none that only this release has. */
+async function giveMirrorOfRelease(): Promise<void> {
+  execFileSync(process.execPath, ['playbooks/lib/cli.mjs', 'mirror'], { cwd: release, stdio: 'inherit' })
+  const list = `const { folderOf } = await import('./mirror/step-key.ts')
+const { firstLabSteps } = await import('./mirror/steps.ts')
+for (const step of firstLabSteps) console.log(await folderOf(process.argv[1], step))`
+  const args = ['--input-type=module', '--eval', list, cacheFolder()]
+  const parts = execFileSync(process.execPath, args, { cwd: release, encoding: 'utf8' }).trim().split('\n')
+  const copies = parts.map(part => {
+    const into = join(user.home, '.cache/andamio/mirror', basename(dirname(part)))
+    return sh`mkdir -p ${into}; cp -an ${part} ${into}`
+  })
+  await runScript([], [...copies, sh`chown -R ${user.uid}:${user.uid} ${user.home}`].join('\n'))
 }
 
 const dockerfile = `FROM ${base}\nCOPY page /page\nCMD ["sleep", "infinity"]\n`
@@ -93,12 +105,8 @@ step(
   'build: the release builds the lab, and saves a backup and a checkpoint',
   async () => {
     if (!existsSync(release)) await installRelease(commit, release)
-    execFileSync(process.execPath, ['playbooks/lib/cli.mjs', 'mirror'], { cwd: release, stdio: 'inherit' })
     writeFiles(lab.folder, projects)
-    // The user has the other parts, which both releases share.
-    const disks = join(cacheFolder(), 'mirror', hostImages.bookworm.lab.name)
-    const give = sh`cp -an ${disks} ${user.home}/.cache/andamio/mirror; chown -R ${user.uid}:${user.uid} ${user.home}`
-    await runScript([], give)
+    await giveMirrorOfRelease()
     await runRelease('up')
     await runRelease('image', 'build', '-t', 'hola', join(lab.folder, 'hola'))
     await files.upload()
