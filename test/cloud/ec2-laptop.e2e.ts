@@ -128,7 +128,7 @@ step('A1 to A17 of the demonstration work as they are typed', async () => {
   const terminal = await openTerminal([laptop.enter])
   try {
     for (const command of prepare.commands.filter(command => !command.includes('--background')))
-      say(await terminal.type(command.replace('npx andamio env', 'andamio env --inventory ec2')))
+      say(await terminal.type(command.replace('andamio env', 'andamio env --inventory ec2')))
     for (const part of parts.filter(({ name }) => Number.parseInt(name.slice(1), 10) <= 17))
       await typePart(terminal, part)
     await terminal.type('andamio exec cluster -- crictl --version')

@@ -22,12 +22,16 @@ const user = useOrdinaryUser(release ? [] : [...wholeMirror, crictlProgram], 'st
 const folder = join(user.home, 'Prácticas')
 let terminal: Terminal
 
-const within = [...user.within, 'env', '--chdir', folder]
+/** As in a new terminal, once the user has added the line for the PATH that andamio prints. */
+const withProgramsOnPath = ['sh', '-c', 'export PATH="$HOME/.local/bin:$PATH" && exec "$@"', 'sh']
+const within = [...user.within, 'env', '--chdir', folder, ...withProgramsOnPath]
 
 /** The user has the mirror, but no image. */
 async function installPackage(): Promise<void> {
+  const prefix = join(user.home, '.local')
   const install = sh`mkdir -p ${folder}; cd ${folder}
-npm pack --silent ${project}; npm install --prefix . ./andamio-*.tgz`
+npm pack --silent ${project}; npm install --global --prefix ${prefix} ./andamio-*.tgz
+chown -R ${user.uid} ${prefix}/bin ${prefix}/lib; chown ${user.uid} ${prefix}`
   await runScript([], install)
 }
 
@@ -43,7 +47,7 @@ async function installRelease(): Promise<void> {
 }
 
 async function succeed(command: string): Promise<void> {
-  const { exit } = await startCommand(command, [...within, 'npx', '--no', '--', 'andamio', command, '--json']).done
+  const { exit } = await startCommand(command, [...within, 'andamio', command, '--json']).done
   expect(exit, `exit status of ${command}`).toBe(0)
 }
 
@@ -54,7 +58,7 @@ beforeAll(async () => {
 })
 afterAll(async () => {
   await terminal.close()
-  if (!process.env.KEEP_LAB) await runScript(within, 'npx --no -- andamio down --yes')
+  if (!process.env.KEEP_LAB) await runScript(within, 'andamio down --yes')
 })
 
 if (release) step("the release's files give the default lab", installRelease, firstUp)
