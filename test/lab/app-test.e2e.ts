@@ -90,7 +90,7 @@ test("an app's test passes, and finds mistakes with their causes", async () => {
   expect([up.exit, failures]).toEqual([
     70,
     [
-      expect.stringMatching(/app port .*GET \/api .*got status 500.*ERROR api:5000/),
+      expect.stringMatching(/app port .*Service port\/api leads to no listener.*targetPort 8000.*listens on 5000/),
       expect.stringMatching(/app home .*got status 500.*ERROR no file \/index.html/),
       expect.stringMatching(/app login .*got status 500.*ERROR no login with \*\*\*/),
       expect.stringMatching(/app hang .*timed out after 2/),
@@ -109,4 +109,11 @@ test("an app's test passes, and finds mistakes with their causes", async () => {
     { app: 'good', state: 'works', problems: [], test: { passed, leftOut } },
     ...['fails', 'fails', 'fails', 'works'].map(state => ({ state })),
   ])
+  // The Service is the cause of the failed check, which follows it.
+  const failedCheck = expect.objectContaining({
+    object: 'GET /api on service/web',
+    cause: expect.stringContaining('got status 500'),
+    output: expect.arrayContaining([expect.stringContaining('ERROR api:5000')]),
+  })
+  expect(verdicts[1]).toMatchObject({ app: 'port', problems: expect.arrayContaining([failedCheck]) })
 })
