@@ -403,7 +403,7 @@ type NodeState = {
   readonly node: {
     readonly uid: string
     readonly machineId: string
-    readonly address?: string | undefined
+    readonly address: string
     readonly ready: boolean
     readonly why: string
     /** Cordoned by an interrupted removal or upgrade. A user's own cordon stays. */
@@ -462,7 +462,7 @@ const nodeStateProbe = (name: string, isControlPlane: boolean): ApiProbe<NodeSta
 const summarizeNode = (node: Node): NonNullable<NodeState['node']> => ({
   uid: node.metadata.uid ?? '',
   machineId: node.status.nodeInfo?.machineID ?? '',
-  address: node.status.addresses?.find(({ type }) => type === 'InternalIP')?.address,
+  address: node.status.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '',
   cordoned: node.spec.unschedulable === true && isSetByUs(node, 'spec', 'unschedulable'),
   ...nodeReadiness(node),
 })
