@@ -10,6 +10,7 @@ import { afterAll, beforeAll, expect } from 'vitest'
 import { sh } from '../../engine/shell/sh.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
 import { readDemonstration, typePart } from '../support/file-manager-lab/demonstration.ts'
+import { installGlobally } from '../support/global-install.ts'
 import { firstUp } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
 import { runScript, useOrdinaryUser, wholeMirror } from '../support/ordinary-user.ts'
@@ -25,15 +26,6 @@ let terminal: Terminal
 /** As in a new terminal, once the user has added the line for the PATH that andamio prints. */
 const withProgramsOnPath = ['sh', '-c', 'export PATH="$HOME/.local/bin:$PATH" && exec "$@"', 'sh']
 const within = [...user.within, 'env', '--chdir', folder, ...withProgramsOnPath]
-
-/** The user has the mirror, but no image. */
-async function installPackage(): Promise<void> {
-  const prefix = join(user.home, '.local')
-  const install = sh`mkdir -p ${folder}; cd ${folder}
-npm pack --silent ${project}; npm install --global --prefix ${prefix} ./andamio-*.tgz
-chown -R ${user.uid} ${prefix}/bin ${prefix}/lib; chown ${user.uid} ${prefix}`
-  await runScript([], install)
-}
 
 async function installRelease(): Promise<void> {
   const page = readFileSync(join(project, 'docs/guides/package.md'), 'utf8')
@@ -52,8 +44,9 @@ async function succeed(command: string): Promise<void> {
 }
 
 beforeAll(async () => {
-  await (release ? runScript([], sh`cp -rT ${resolve(release)} ${folder}`) : installPackage())
+  await runScript([], release ? sh`cp -rT ${resolve(release)} ${folder}` : sh`mkdir -p ${folder}`)
   await runScript([], sh`chown -R ${user.uid} ${folder}`)
+  if (!release) await installGlobally(user)
   terminal = await openTerminal(within)
 })
 afterAll(async () => {
