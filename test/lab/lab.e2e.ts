@@ -128,6 +128,11 @@ step('up restarts a worker that died', async () => {
   expect((await lab.run('verify')).exit, 'exit status of verify').toBe(0)
 })
 
+step('a worker that is removed and created again at once joins, although its earlier node is still Ready', async () => {
+  await lab.removeHost('worker3')
+  expect(changedIds(await lab.succeed('up'))).toContain('worker3 kubeadm-join worker3')
+})
+
 step('adding a worker changes no other host except for the export', async () => {
   await lab.extend({ hosts: { worker4: smallHosts.worker1 } })
   const added = await up()
