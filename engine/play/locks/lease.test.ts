@@ -175,6 +175,23 @@ it('is requested again by the next write if its renewal got no answer', async ()
   expect(await permit).toMatchObject({ until: time + 28 })
 })
 
+it("leaves a refusal to the write whose request a renewal has joined, as after a laptop's sleep", async () => {
+  const unhandled = vi.fn()
+  process.once('unhandledRejection', unhandled)
+  onTestFinished(() => void process.off('unhandledRejection', unhandled))
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+  const one = lease('one')
+  await one.permit()
+  await root().sh('sed -i 2s/one/two/ /var/lib/andamio/lease')
+  time += 45
+  const permit = one.permit()
+  vi.advanceTimersByTime(10_000)
+  vi.useRealTimers()
+  await expect(permit).rejects.toMatchObject({ failure: { code: 'lease-lost' } })
+  await new Promise(setImmediate)
+  expect(unhandled).not.toHaveBeenCalled()
+})
+
 describe('a host that cannot hold it', () => {
   it('may not exist yet: then there is no lease, and no warning', async () => {
     let exists = false

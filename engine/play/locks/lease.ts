@@ -142,7 +142,9 @@ export class Lease implements LabLease {
     clearTimeout(this.#timer)
     const tick = async (): Promise<void> => {
       // Ignore an error here: the next write asks for the lease again, and so does the next tick.
-      await this.#shareRequest(() => this.#request(connection, renewScript).catch(() => true))
+      const renew = () => this.#request(connection, renewScript).catch(() => true)
+      // The request in flight may be a write's, which reports its own failure.
+      await this.#shareRequest(renew).catch(() => undefined)
       if (this.#held && !this.refused) this.#renewLater(connection)
     }
     this.#timer = setTimeout(() => void tick(), renewEverySeconds * 1000).unref()
