@@ -182,12 +182,15 @@ describe('the difference', () => {
     expect(refusal({ ...member, ...blank, node: { ...node, machineId: 'f', address: '10.0.0.11' } })).toBeUndefined()
   })
 
-  test('deletes no node of another machine that stays Ready', async () => {
-    const timeout = new AndamioError({ code: 'wait-timeout', message: 'Timed out', next: '' }, exitCode.failed)
+  test.each([
+    ['its node is still Ready', 'duplicate-node'],
+    ['the API server does not answer', 'wait-timeout'],
+  ])('deletes no node of another machine while %s', async (cause, code) => {
+    const timeout = new AndamioError({ code: 'wait-timeout', message: 'Timed out', cause, next: '' }, exitCode.failed)
     const api = { until: () => Promise.reject(timeout) }
     const twin = present({ ...member, ...blank, node: { ...node, machineId: 'f', address: '10.0.0.11' } })
     const done = kubeadmJoin({ ...wish, takeOver: false }).apply({ on: async () => api } as never, twin)
-    await expect(done).rejects.toMatchObject({ failure: { code: 'duplicate-node' } })
+    await expect(done).rejects.toMatchObject({ failure: { code } })
   })
 
   test('accepts a host if the machine with its name is gone, or if it has joined only partly', () => {

@@ -163,14 +163,15 @@ function differences(worker: Worker): readonly Change[] {
 /** A host can be created again before Kubernetes has noticed that the earlier one is lost. */
 async function untilOtherMachineIsGone(api: ClusterWriter, host: string, worker: Worker): Promise<void> {
   if (!worker.node?.ready || !isOtherMachine(worker)) return
+  const stillReady = 'its node is still Ready'
   const check = async (): Promise<true | string> => {
     const node = await api.get<Node>(nodeOf(host))
-    return !node || !nodeReadiness(node).ready || 'its node is still Ready'
+    return !node || !nodeReadiness(node).ready || stillReady
   }
   try {
     await api.until(`the cluster to notice that the earlier ${host} is gone`, goneLimitSeconds, check)
   } catch (error) {
-    if (!(error instanceof AndamioError) || error.failure.code !== 'wait-timeout') throw error
+    if (!(error instanceof AndamioError) || error.failure.cause !== stillReady) throw error
     throw new AndamioError(duplicateNode(host, worker.node.machineId), exitCode.failed, { cause: error })
   }
 }
