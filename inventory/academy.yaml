@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # The lab in an AWS Academy Learner Lab. Press "Start Lab", and copy "AWS Details > AWS CLI" into ~/.aws/credentials.
 # It takes about 0.15 USD an hour from the budget while it runs (docs/guides/ec2.md).
-#   npx andamio up --inventory academy
+#   andamio up --inventory academy
 lab: academy
 provider: ec2
 source: upstream

@@ -2,7 +2,7 @@
 # The default lab on five containers of Docker or Podman: on Linux, macOS or WSL2, or where DOCKER_HOST points. With 4 GiB
 # of memory for Docker, use small.yaml. Packages and images come from their publishers, so the hosts need the internet.
 # More in docs/guides/providers.md#docker.
-#   npx andamio up --inventory docker --check
+#   andamio up --inventory docker --check
 lab: docker
 provider: docker
 source: upstream # on Linux also `mirror`: packages and images are built here

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # Two instances on AWS for a new account: they have 4 vCPUs in all, and types that the free plan allows. The lab costs
 # about 0.12 USD an hour while it exists (docs/guides/ec2.md).
-#   npx andamio up --inventory ec2-small --check
+#   andamio up --inventory ec2-small --check
 lab: ec2-small
 provider: ec2
 source: upstream

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # Five instances on AWS. The lab needs AWS credentials, and costs about 0.16 USD an hour while it exists. `down` removes
 # everything and checks that nothing is left (docs/guides/ec2.md).
-#   npx andamio up --inventory ec2 --check
+#   andamio up --inventory ec2 --check
 lab: lab
 provider: ec2
 source: upstream # packages and images come from pkgs.k8s.io, download.docker.com, registry.k8s.io and ghcr.io

@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # Three control planes on this machine: the API and the cluster's data survive the loss of any one of them. Needs what
 # inventory/local.yaml needs. docs/guides/control-plane.md explains the rest.
-#   npx andamio up --inventory ha
+#   andamio up --inventory ha
 lab: ha
 provider: local
 source: mirror

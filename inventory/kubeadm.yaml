@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # Two hosts on which you run kubeadm yourself. Needs Linux x86-64. Tasks: rubrics/kubeadm.md, etcd-restore.md
-#   npx andamio up --inventory kubeadm
+#   andamio up --inventory kubeadm
 lab: kubeadm
 provider: local
 source: mirror

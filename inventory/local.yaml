@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # The embedded default: five hosts on this machine, each a Linux kernel that runs as an ordinary process. Needs
 # Linux x86-64, and for the hosts 5.5 GiB of memory and 11.6 GiB of disk that are free (docs/reference/inventory.md: Memory and disk).
-#   npx andamio up
+#   andamio up
 lab: lab
 provider: local
 source: mirror # packages and images are built here; `upstream` takes them from pkgs.k8s.io, registry.k8s.io and ghcr.io

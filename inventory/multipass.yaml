@@ -1,7 +1,7 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # Five Multipass instances with Ubuntu on this machine (Linux, macOS or WSL2), with 10 GiB of memory in all. Packages and
 # images come from their publishers, so this machine needs the internet. More in docs/guides/vagrant.md#multipass.
-#   npx andamio up --inventory multipass --check
+#   andamio up --inventory multipass --check
 lab: multipass
 provider: multipass
 source: upstream

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # An empty cluster for the exercises of CKA and CKAD, with the add-ons that they assume: docs/guides/practice.md.
-#   npx andamio up --inventory practice
+#   andamio up --inventory practice
 lab: practice
 provider: local
 source: mirror

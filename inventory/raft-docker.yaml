@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # The lab of raft.yaml on containers of Docker or Podman; more about these in docker.yaml and docs/guides/providers.md#docker.
-#   npx andamio up --inventory raft-docker
+#   andamio up --inventory raft-docker
 lab: raft-docker
 provider: docker
 source: upstream # on Linux also `mirror`

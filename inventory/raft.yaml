@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # A key/value store that is replicated by Raft, on five nodes with a registry beside them: docs/systems/samples.md#the-raft-store.
-#   npx andamio up --inventory raft
+#   andamio up --inventory raft
 lab: raft
 provider: local
 source: mirror

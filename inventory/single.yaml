@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # One host on this machine that is control plane, worker, storage and registry. Needs Linux x86-64.
-#   npx andamio up --inventory single
+#   andamio up --inventory single
 lab: single
 provider: local
 source: mirror

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # The reference platform: a site with its database, and around it what a company's cluster has. docs/systems/samples.md#the-site
-#   npx andamio up --inventory site
+#   andamio up --inventory site
 lab: site
 provider: local
 source: mirror

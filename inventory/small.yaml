@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # The lab of docker.yaml with two workers, for Docker or Podman in a virtual machine with 4 GiB of memory.
-#   npx andamio up --inventory small
+#   andamio up --inventory small
 lab: small
 provider: docker
 source: upstream

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=../lab/inventory/schema.json
 # Existing hosts. Copy this file, enter their addresses and the login user, and run
-#   npx andamio up --inventory ./my-lab.yaml --check
+#   andamio up --inventory ./my-lab.yaml --check
 # The addresses below are from a range kept for documentation; nothing answers there.
 lab: own
 provider: static

@@ -2,7 +2,7 @@
 # Five Vagrant machines on this machine, with VirtualBox or libvirt and 10 GiB of memory in all. Packages and images come
 # from their publishers, so this machine needs the internet. More in docs/guides/vagrant.md, also on using your own Vagrantfile
 # instead of providers/vagrant/Vagrantfile.
-#   npx andamio up --inventory vagrant --check
+#   andamio up --inventory vagrant --check
 lab: vagrant
 provider: vagrant
 source: upstream
