@@ -12,9 +12,10 @@ import { checkReadiness, fixturesFolder, releasesPage } from './readiness.ts'
 const command = new Command('npm run release --')
   .description('Write the package, the mirror archive and their checksums to dist/, and the compatibility fixtures.')
   .option('--check', 'only say whether this commit may be released')
+  .option('--pending', "only list the gate's tests that have yet to pass on this commit")
   .addOption(new Option('--fixtures-of <commit>', 'only write the fixtures, for an earlier release').conflicts('check'))
   .parse()
-const { check, fixturesOf } = command.opts<{ check?: boolean; fixturesOf?: string }>()
+const { check, pending, fixturesOf } = command.opts<{ check?: boolean; pending?: boolean; fixturesOf?: string }>()
 
 /** Works in a clean copy of the commit, so that no ignored file enters the release. The mirror comes from the cache. */
 async function makeRelease(commit: string, version?: string): Promise<void> {
@@ -69,8 +70,11 @@ function resolveUnrecorded(revision: string): string {
 
 if (fixturesOf) await makeRelease(resolveUnrecorded(fixturesOf))
 else {
-  const { version, commit, blockers } = checkReadiness(project)
+  const readiness = checkReadiness(project)
+  const { version, commit } = readiness
+  const blockers = pending ? readiness.unprepared : readiness.blockers
   if (blockers.length > 0) command.error([`${commit} cannot be released:`, ...blockers].join('\n- '))
-  if (check) console.log(`${commit} may be released as ${version}.`)
+  if (pending) for (const line of readiness.pending) console.log(line)
+  else if (check) console.log(`${commit} may be released as ${version}.`)
   else await makeRelease(commit, version)
 }

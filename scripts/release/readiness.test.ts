@@ -50,6 +50,17 @@ test('refuses a test outside the gate whose last whole run failed', () => {
   expect(checkReadiness(cwd).blockers).toEqual(['stacks has failed. Run: npm run e2e -- stacks'])
 })
 
+test('the gate resumes with the tests that have not passed, also before their results are committed', () => {
+  const gated = commit({ 'scripts/release/tests.txt': 'ec2 20\nbackup,drains,logs\nqemu\n' })
+  const runs = [{ call: 'ec2 20' }, { call: 'backup', isSuccess: false }, { call: 'drains' }]
+  const lines = runs.flatMap(run => Object.values(result({ commit: gated, ...run })))
+  writeFiles(cwd, { 'docs/test-results.jsonl': lines.join('\n') })
+  expect(checkReadiness(cwd)).toMatchObject({ unprepared: [], pending: ['backup,logs', 'qemu'] })
+  expect(checkReadiness(cwd).blockers).toContain('Commit docs/test-results.jsonl.')
+  commit({ 'README.md': 'Tests type the commands of the manual.' })
+  expect(checkReadiness(cwd).pending).toEqual(['ec2 20', 'backup,drains,logs', 'qemu'])
+})
+
 test.each<[string, () => unknown]>([
   ['?? new.ts', () => writeFiles(cwd, { 'new.ts': '' })],
   ['a section "## 1.1.0"', () => commitAndTest({ 'CHANGELOG.md': '## Unreleased\n## 1.0.0' })],

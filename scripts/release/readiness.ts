@@ -8,6 +8,10 @@ export interface Readiness {
   readonly version: string
   readonly commit: string
   readonly blockers: readonly string[]
+  /** The blockers that running tests cannot remove. */
+  readonly unprepared: readonly string[]
+  /** The lines of the gate, without the tests that have passed on this commit. */
+  readonly pending: readonly string[]
 }
 
 export const fixturesFolder = 'playbooks/fixtures/releases'
@@ -30,24 +34,33 @@ export function checkReadiness(checkout: string): Readiness {
   const isReleased = (commit: string) =>
     [tested, ...git('rev-list', `${tested}..HEAD`).split('\n')].some(hash => hash.startsWith(commit))
   const results = readResults(checkout)
-  const blockers: string[] = []
+  const unprepared: string[] = []
 
-  const changes = git('status', '--porcelain')
-  if (changes) blockers.push(`Commit or remove these changes:\n${changes}`)
+  const changes = git('status', '--porcelain', '--', `:!${resultsFile}`)
+  if (changes) unprepared.push(`Commit or remove these changes:\n${changes}`)
   if (/^## (.*)/m.exec(read('CHANGELOG.md'))?.[1] !== version)
-    blockers.push(`CHANGELOG.md must begin with a section "## ${version}", the version of package.json.`)
-  if (/^Not released yet/m.test(read('CHANGELOG.md'))) blockers.push('Remove "Not released yet." from CHANGELOG.md.')
-  if (!read(releasesPage).includes(`\n| ${version} |`)) blockers.push(`Add a row for ${version} to ${releasesPage}.`)
+    unprepared.push(`CHANGELOG.md must begin with a section "## ${version}", the version of package.json.`)
+  if (/^Not released yet/m.test(read('CHANGELOG.md'))) unprepared.push('Remove "Not released yet." from CHANGELOG.md.')
+  if (!read(releasesPage).includes(`\n| ${version} |`)) unprepared.push(`Add a row for ${version} to ${releasesPage}.`)
   if (releases.some(release => JSON.parse(git('show', `${release}:package.json`)).version === version))
-    blockers.push(`${version} is released already. Raise it: npm version minor --no-git-tag-version`)
-  const gate = read('scripts/release/tests.txt').trim().split(/[\n,]/)
-  const failed = results.filter(({ call, isSuccess }) => !isSuccess && isBinding(call)).map(({ call }) => call)
-  for (const call of new Set([...gate, ...failed])) {
+    unprepared.push(`${version} is released already. Raise it: npm version minor --no-git-tag-version`)
+
+  function findFault(call: string): string | undefined {
     const run = results.find(one => one.call === call)
-    const block = (reason: string) => blockers.push(`${call} ${reason}. Run: npm run e2e -- ${call}`)
-    if (!run) block('has no result')
-    else if (!run.isSuccess) block('has failed')
-    else if (!isReleased(run.commit)) block(`ran on ${run.commit}, which is not the commit to release`)
+    if (!run) return 'has no result'
+    if (!run.isSuccess) return 'has failed'
+    return isReleased(run.commit) ? undefined : `ran on ${run.commit}, which is not the commit to release`
   }
-  return { version, commit: git('rev-parse', '--short=8', 'HEAD'), blockers }
+
+  // Tests on one line share a lab.
+  const lines = read('scripts/release/tests.txt').trim().split('\n').map(line => line.split(','))
+  const failed = results.filter(({ call, isSuccess }) => !isSuccess && isBinding(call)).map(({ call }) => call)
+  const unproven = [...new Set([...lines.flat(), ...failed])].filter(findFault)
+  const blockers = [
+    ...unprepared,
+    ...(git('status', '--porcelain', '--', resultsFile) ? [`Commit ${resultsFile}.`] : []),
+    ...unproven.map(call => `${call} ${findFault(call)}. Run: npm run e2e -- ${call}`),
+  ]
+  const pending = lines.map(calls => calls.filter(findFault).join(',')).filter(Boolean)
+  return { version, commit: git('rev-parse', '--short=8', 'HEAD'), blockers, unprepared, pending }
 }
