@@ -53,7 +53,10 @@ export function checkReadiness(checkout: string): Readiness {
   }
 
   // Tests on one line share a lab.
-  const lines = read('scripts/release/tests.txt').trim().split('\n').map(line => line.split(','))
+  const lines = read('scripts/release/tests.txt')
+    .trim()
+    .split('\n')
+    .map(line => line.split(','))
   const failed = results.filter(({ call, isSuccess }) => !isSuccess && isBinding(call)).map(({ call }) => call)
   const unproven = [...new Set([...lines.flat(), ...failed])].filter(findFault)
   const blockers = [
