@@ -1,5 +1,5 @@
 #!/bin/sh
-# Solves ../etcd-restore.md as root on cp.   npx andamio ssh cp --inventory kubeadm -- sudo sh <etcd-restore.sh
+# Solves ../etcd-restore.md as root on cp.   andamio ssh cp --inventory kubeadm -- sudo sh <etcd-restore.sh
 set -eu
 export KUBECONFIG=/etc/kubernetes/admin.conf
 manifests=/etc/kubernetes/manifests

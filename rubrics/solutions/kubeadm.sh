@@ -2,6 +2,8 @@
 # Solves ../kubeadm.md from your machine, after up.   bash kubeadm.sh [INVENTORY]
 set -euo pipefail
 inventory=${1:-kubeadm}
+# Without an andamio on the PATH, the one that this script came with runs.
+PATH=$PATH:$(dirname "$0")/../../playbooks/terminal/bin
 
 start_control_plane() {
   kubeadm init --kubernetes-version "$(kubeadm version -o short)" --pod-network-cidr 10.244.0.0/16 --skip-token-print
@@ -19,7 +21,7 @@ finish() {
 # as_root HOST COMMAND runs the command on that host, where it may be one of the functions above.
 as_root() {
   { declare -f start_control_plane finish; echo "$2"; } |
-    npx andamio ssh "$1" --inventory "$inventory" -- sudo -H bash -euo pipefail
+    andamio ssh "$1" --inventory "$inventory" -- sudo -H bash -euo pipefail
 }
 
 as_root cp start_control_plane

@@ -35,7 +35,7 @@ const hintsByCode: Partial<Record<ErrorCode, readonly [next: string, exit: Exit]
   'not-trusted': [`Is this a node of this lab? If it is: ${lowerFirst(renewHint)}`, exits.refused],
   unauthorized: [renewHint, exits.refused],
   unreachable: [
-    'Check the address: any node of the lab, or 127.0.0.1 while `npx andamio forward` runs.',
+    'Check the address: any node of the lab, or 127.0.0.1 while `andamio forward` runs.',
     exits.unreachable,
   ],
   lost: [retryHint, exits.unreachable],
