@@ -29,20 +29,28 @@ const commandIn = installation => join(installation, 'playbooks/lib/cli.mjs')
 /** @param {string} installation */
 const versionOf = installation => JSON.parse(readFileSync(join(installation, 'package.json'), 'utf8')).version
 
+/** A teacher grades, and presses Tab, in a student's folder, whose installation must not run. */
+const neverHandedOver = ['grade', '__complete']
+
 /**
  * Returns the command of the project's own installation if that replaces this one, and what the user must know. Only
- * the link of `npm install --global` gives way: npx and a file's path have chosen already.
+ * the link of `npm install --global` gives way: npx, `andamio env` and a file's path have chosen already.
  * @param {string} link the file that Node was started with
+ * @param {string} name the command that was typed
  * @returns {{ command?: string, notices: readonly string[] }}
  */
-export function chooseInstallation(link) {
-  const isGlobal = basename(link) === 'andamio' && !link.includes('node_modules')
-  if (!isGlobal || realpathSync(link) !== commandIn(root)) return { notices: [] }
+export function chooseInstallation(link, name) {
+  const isGlobal =
+    basename(link) === 'andamio' && !link.includes('node_modules') && realpathSync(link) === commandIn(root)
   const own = findProjectInstallation(process.cwd()) ?? root
-  const notices = adviseOnPath(link)
+  const notices = isGlobal ? adviseOnPath(link) : []
   if (own === root) return { notices }
-  if (versionOf(own) !== versionOf(root))
-    notices.push(`Running this project's andamio ${versionOf(own)} (${own}), not the global ${versionOf(root)}.`)
+  const [ours, theirs] = [root, own].map(versionOf)
+  if (!isGlobal || neverHandedOver.includes(name)) {
+    if (ours !== theirs) notices.push(`Running andamio ${ours} (${root}), not this project's ${theirs}.`)
+    return { notices }
+  }
+  if (ours !== theirs) notices.push(`Running this project's andamio ${theirs} (${own}), not the global ${ours}.`)
   return { command: commandIn(own), notices }
 }
 

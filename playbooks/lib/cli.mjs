@@ -12,8 +12,8 @@ async function main() {
     return
   }
   const { chooseInstallation } = await import('../../engine/process/installation.mjs')
-  const [, file = '', word] = process.argv
-  const { command, notices } = chooseInstallation(file)
+  const [, file = '', word = ''] = process.argv
+  const { command, notices } = chooseInstallation(file, word)
   if (word !== '__complete') for (const notice of notices) process.stderr.write(`${notice}\n`)
   await (command ? import(pathToFileURL(command).href) : import('./dispatch.mjs'))
 }

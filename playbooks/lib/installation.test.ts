@@ -1,5 +1,5 @@
 // The link that `npm install --global` makes. test/programs/package.e2e.ts has the real installation.
-import { mkdirSync, realpathSync, symlinkSync } from 'node:fs'
+import { globSync, mkdirSync, readFileSync, realpathSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
@@ -43,11 +43,31 @@ test.each([
   expect(result).toEqual({ exit: 0, stdout: 'own status\n', stderr })
 })
 
-test('an installation that is started by its path runs itself', async () => {
-  expect((await type('cd app; node "$CLI" --version', project('0.1.0'))).stdout).toBe(`${version}\n`)
+test.each([
+  ['its path', 'node "$CLI"'],
+  ['the PATH that `env` sets', `PATH="\${CLI%/lib/*}/terminal/bin:$PATH" andamio`],
+])('an installation that is started by %s runs itself, and says so', async (_, command) => {
+  const { stdout, stderr } = await type(`cd app; ${command} --version`, project('0.1.0'))
+  expect(stdout).toBe(`${version}\n`)
+  expect(stderr).toMatch(new RegExp(`^Running andamio ${version} \\(.+\\), not this project's 0.1.0.\n$`))
+})
+
+test.each([
+  ['grade --help', 'Usage: andamio grade'],
+  ['__complete grad', 'grade\n'],
+])("%s does not run a submission's installation", async (args, output) => {
+  const { stdout } = await type(`${onPath}; cd app; andamio ${args}`, project(version))
+  expect(stdout.slice(0, output.length)).toBe(output)
 })
 
 test('a removed working folder is explained', async () => {
   const { exit, stderr } = await type(`${onPath}; mkdir gone; cd gone; rmdir ../gone; andamio status`)
   expect([exit, stderr]).toEqual([64, expect.stringContaining('The current folder no longer exists')])
+})
+
+test('no task sheet, solution or image names npx, which would ask the registry for a global installation', () => {
+  const cwd = join(cli, '../../..')
+  const files = globSync('{rubrics,images,manifests}/**/*.{md,sh,ts,mjs,js,html,yaml}', { cwd })
+  expect(files).toContain('rubrics/solutions/kubeadm.sh')
+  expect(files.filter(file => readFileSync(join(cwd, file), 'utf8').includes('npx andamio'))).toEqual([])
 })
