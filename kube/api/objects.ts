@@ -105,3 +105,6 @@ export const showRef = ({ kind, name, namespace }: Pick<ObjectRef, 'kind' | 'nam
 
 export const conditionOf = (conditions: readonly Condition[] | undefined, type: string): Condition | undefined =>
   conditions?.find(condition => condition.type === type)
+
+export const internalIpOf = ({ status }: Node): string | undefined =>
+  status.addresses?.find(({ type }) => type === 'InternalIP')?.address

@@ -3,7 +3,7 @@ import type { Run } from '../../engine/play/run/run.ts'
 import { type Check, CheckFailed, expect } from '../../engine/play/steps/checks.ts'
 import { notYet, pollUntil } from '../../engine/process/poll.ts'
 import { truncateList } from '../../engine/report/text.ts'
-import { conditionOf, type Node, type Pod } from '../api/objects.ts'
+import { conditionOf, internalIpOf, type Node, type Pod } from '../api/objects.ts'
 import { podReadiness } from '../api/readiness.ts'
 import { type BootInfo, bootScript, findStaleStatus, parseBootInfo } from '../nodes/node-reported.ts'
 import { expectPresent } from '../nodes/target.ts'
@@ -79,5 +79,4 @@ export function findUnready(
   return `not running: ${truncateList(notRunning, 3).join(', ')}`
 }
 
-const describeNode = ({ metadata, status }: Node): string =>
-  `${metadata.name} ${status.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '?'}`
+const describeNode = (node: Node): string => `${node.metadata.name} ${internalIpOf(node) ?? '?'}`

@@ -11,7 +11,7 @@ import { Secret } from '../../engine/shell/secret.ts'
 import { raw, sh } from '../../engine/shell/sh.ts'
 import { cluster } from '../api/cluster.ts'
 import { diagnoseControlPlane } from '../api/control-plane-health.ts'
-import type { ConfigMap, Node, ObjectRef } from '../api/objects.ts'
+import { type ConfigMap, internalIpOf, type Node, type ObjectRef } from '../api/objects.ts'
 import type { ClusterReader } from '../api/reader.ts'
 import { nodeReadiness, restoredNodeMessage } from '../api/readiness.ts'
 import type { ClusterWriter } from '../api/writer.ts'
@@ -463,7 +463,7 @@ const nodeStateProbe = (name: string, isControlPlane: boolean): ApiProbe<NodeSta
 const summarizeNode = (node: Node): NonNullable<NodeState['node']> => ({
   uid: node.metadata.uid ?? '',
   machineId: node.status.nodeInfo?.machineID ?? '',
-  address: node.status.addresses?.find(({ type }) => type === 'InternalIP')?.address ?? '',
+  address: internalIpOf(node) ?? '',
   cordoned: node.spec.unschedulable === true && isSetByUs(node, 'spec', 'unschedulable'),
   ...nodeReadiness(node),
 })
