@@ -5,7 +5,7 @@ import { expect } from 'vitest'
 import { sh } from '../../engine/shell/sh.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
 import { expectShown, readSection } from '../support/first-lab.ts'
-import { installGlobally } from '../support/global-install.ts'
+import { installGlobally, withProgramsOnPath } from '../support/global-install.ts'
 import { firstUp } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
 import { useOrdinaryUser, wholeMirror } from '../support/ordinary-user.ts'
@@ -16,7 +16,7 @@ const folder = join(user.home, 'Prácticas de SD', 'practica')
 
 /** Throws unless the command succeeds. */
 const type = (command: string): Promise<string> =>
-  user.sh(sh`cd ${folder}; PATH=~/.local/bin:$PATH bash -c ${command} 2>&1`)
+  user.sh(sh`cd ${folder}; ${withProgramsOnPath} bash -c ${command} 2>&1`)
 
 /** `failures` has the exit status of the commands that are meant to fail. */
 async function paste(section: number, failures: Record<string, number> = {}): Promise<string> {

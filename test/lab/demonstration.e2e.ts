@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect } from 'vitest'
 import { sh } from '../../engine/shell/sh.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
 import { readDemonstration, typePart } from '../support/file-manager-lab/demonstration.ts'
-import { installGlobally } from '../support/global-install.ts'
+import { installGlobally, withProgramsOnPath } from '../support/global-install.ts'
 import { firstUp } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
 import { runScript, useOrdinaryUser, wholeMirror } from '../support/ordinary-user.ts'
@@ -23,8 +23,6 @@ const user = useOrdinaryUser(release ? [] : [...wholeMirror, crictlProgram], 'st
 const folder = join(user.home, 'Prácticas')
 let terminal: Terminal
 
-/** As in a new terminal, once the user has added the line for the PATH that andamio prints. */
-const withProgramsOnPath = ['sh', '-c', 'export PATH="$HOME/.local/bin:$PATH" && exec "$@"', 'sh']
 const within = [...user.within, 'env', '--chdir', folder, ...withProgramsOnPath]
 
 async function installRelease(): Promise<void> {

@@ -11,7 +11,7 @@ import { parseDocument } from 'yaml'
 import { sh } from '../../engine/shell/sh.ts'
 import { crictlProgram } from '../../mirror/go-modules.ts'
 import { checkOut, publicProjects, useMirrorBases } from '../support/apps/public-projects.ts'
-import { installGlobally } from '../support/global-install.ts'
+import { installGlobally, withProgramsOnPath } from '../support/global-install.ts'
 import { firstUp } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
 import { runScript, useOrdinaryUser, wholeMirror } from '../support/ordinary-user.ts'
@@ -25,7 +25,7 @@ let folder: string
 
 /** Throws unless the command succeeds. */
 async function type(command: string): Promise<string> {
-  const output = await user.sh(sh`cd ${folder}; PATH=~/.local/bin:$PATH bash -ec ${command} 2>&1`)
+  const output = await user.sh(sh`cd ${folder}; ${withProgramsOnPath} bash -ec ${command} 2>&1`)
   say(`$ ${command}\n${output}`)
   return output
 }

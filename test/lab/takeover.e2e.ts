@@ -5,17 +5,16 @@
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { expect } from 'vitest'
-import { sh } from '../../engine/shell/sh.ts'
 import { cacheFolder } from '../../engine/state/folders.ts'
 import { writeFiles } from '../../engine/testing/files.ts'
 import { stepsForBase } from '../../mirror/base-images.ts'
 import { FileUser } from '../support/day/student.ts'
 import { firstUp, useNewLab } from '../support/lab-fixture.ts'
 import { say } from '../support/log.ts'
-import { runScript, useOrdinaryUser } from '../support/ordinary-user.ts'
+import { useOrdinaryUser } from '../support/ordinary-user.ts'
 import { installRelease } from '../support/release.ts'
 import { changedIds, findMispredicted, listBuilds, runPlaybook } from '../support/run-playbook.ts'
 import { minutes, step } from '../support/step.ts'
@@ -46,11 +45,7 @@ const { firstLabSteps } = await import('./mirror/steps.ts')
 for (const step of firstLabSteps) console.log(await folderOf(process.argv[1], step))`
   const args = ['--input-type=module', '--eval', list, cacheFolder()]
   const parts = execFileSync(process.execPath, args, { cwd: release, encoding: 'utf8' }).trim().split('\n')
-  const copies = parts.map(part => {
-    const into = join(user.home, '.cache/andamio/mirror', basename(dirname(part)))
-    return sh`mkdir -p ${into}; cp -an ${part} ${into}`
-  })
-  await runScript([], [...copies, sh`chown -R ${user.uid}:${user.uid} ${user.home}`].join('\n'))
+  await user.giveMirrorParts(parts)
 }
 
 const dockerfile = `FROM ${base}\nCOPY page /page\nCMD ["sleep", "infinity"]\n`

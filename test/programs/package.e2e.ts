@@ -15,7 +15,7 @@ import { sh } from '../../engine/shell/sh.ts'
 import { useSharedFolder } from '../../engine/testing/scratch.ts'
 import { writeGuideProject } from '../../lab/testing/guide-project.ts'
 import { listReleasesWith } from '../../lab/testing/releases.ts'
-import { installGlobally } from '../support/global-install.ts'
+import { installGlobally, withProgramsOnPath } from '../support/global-install.ts'
 import { nameOfThisRun } from '../support/lab-name.ts'
 import { leftovers } from '../support/local-lab.ts'
 import { figure, say } from '../support/log.ts'
@@ -247,7 +247,7 @@ step('it starts as fast as the checkout, from one bundle', async () => {
 describe('installed once by an ordinary user', () => {
   const user = useOrdinaryUser([])
   const type = (script: string) =>
-    user.sh(sh`mkdir -p ~/work; cd ~/work; PATH=~/.local/bin:$PATH bash -ec ${script} 2>&1`)
+    user.sh(sh`mkdir -p ~/work; cd ~/work; ${withProgramsOnPath} bash -ec ${script} 2>&1`)
   const { version } = JSON.parse(readFileSync(join(project, 'package.json'), 'utf8'))
 
   step("the manual's command works from the checkout, and names the line for the PATH", async () => {

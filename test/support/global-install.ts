@@ -8,6 +8,9 @@ import { project } from './run-playbook.ts'
 
 const checkout = '../andamio'
 
+/** Runs a command as a new terminal does, once the user has added the line for the PATH that andamio prints. */
+export const withProgramsOnPath = ['sh', '-c', 'export PATH="$HOME/.local/bin:$PATH" && exec "$@"', 'sh'] as const
+
 /** Returns what the command prints. `source` is a checkout, an archive or a git URL. */
 export function installGlobally(user: ReturnType<typeof defineOrdinaryUser>, source = checkout): Promise<string> {
   const [command = ''] =

@@ -84,16 +84,21 @@ exec setpriv --reuid ${uid} --regid ${uid} --clear-groups "$@"`
     if (existsSync(join(folder, 'subuid'))) return
     await buildMirror({ cacheFolder: cacheFolder(), emit() {}, signal: new AbortController().signal }, compiled)
     const parts = await Promise.all(compiled.map(step => folderOf(cacheFolder(), step)))
-    const copies = parts.map(part => {
-      const into = join(home, '.cache/andamio/mirror', basename(dirname(part)))
-      return sh`mkdir -p ${into}; cp -a ${part} ${into}`
-    })
-    const script = sh`cd ${folder}
-mkdir -p ${checkout}; chmod 0755 .; chmod 0750 home; chown -R ${uid}:${uid} home
+    const script = sh`mkdir -p ${checkout}; cd ${folder}; chmod 0755 .; chmod 0750 home
 { cat /etc/passwd; echo ${`andamio-user:x:${uid}:${uid}::${home}:/bin/sh`}; } >passwd
 { cat /etc/group; echo ${`andamio-user:x:${uid}:`}; } >group`
-    await runLocalScript('creating the user', [sh`mkdir -p ${folder}`, ...copies, script].join('\n'))
+    await runLocalScript('creating the user', script)
+    await giveMirrorParts(parts)
     setSubordinateIds(65536)
+  }
+
+  /** Copies folders of root's mirror, and gives the user the whole home. */
+  async function giveMirrorParts(parts: readonly string[]): Promise<void> {
+    const copies = parts.map(part => {
+      const into = join(home, '.cache/andamio/mirror', basename(dirname(part)))
+      return sh`mkdir -p ${into}; cp -an ${part} ${into}`
+    })
+    await runLocalScript("copying the user's mirror", [...copies, sh`chown -R ${uid}:${uid} ${home}`].join('\n'))
   }
 
   async function remove(): Promise<void> {
@@ -110,6 +115,7 @@ mkdir -p ${checkout}; chmod 0755 .; chmod 0750 home; chown -R ${uid}:${uid} home
     uid,
     home,
     within,
+    giveMirrorParts,
     setSubordinateIds,
     listProcesses,
     /** As a reboot of the machine does. */
