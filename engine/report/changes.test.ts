@@ -11,6 +11,12 @@ describe('a change in words', () => {
     [{ attribute: 'content', before: null, after: `hmac-sha256:0123456789abcdef:${'a'.repeat(64)}` }, '+content'],
     [{ attribute: 'content', before: null, after: 'one\ntwo' }, '+content'],
     [{ attribute: 'options', before: ['ro'], after: ['rw', 'sync'] }, 'options ["ro"] → ["rw","sync"]'],
+    [
+      { attribute: 'options', before: ['sync', 'x'.repeat(48)], after: ['async', 'x'.repeat(48)] },
+      'options changed (now with async)',
+    ],
+    [{ attribute: 'options', before: ['sync', 'x'.repeat(48)], after: ['sync'] }, 'options changed'],
+    [{ attribute: 'options', before: ['sync'], after: ['sync', 'x'.repeat(49)] }, 'options changed'],
     [{ attribute: 'comment', before: '', after: 'x' }, 'comment "" → x'],
   ])('%j', (change, words) => {
     expect(describeChanges([change], 'would-change', '→')).toEqual([words])

@@ -15,6 +15,14 @@ export function formatShort(value: Json): string | undefined {
   return oneLine(text)
 }
 
+/** Names the words that a list gains, for a list that is too long for a line. */
+function describeAdditions(before: Json, after: Value): string {
+  if (!Array.isArray(before) || !Array.isArray(after)) return ''
+  const added = after.filter(item => !before.includes(item))
+  const text = added.length > 0 && added.every(item => typeof item === 'string') && formatShort(added.join(', '))
+  return text ? ` (now with ${text})` : ''
+}
+
 /** `mode 0644 → 0600`, `+owner root:root`, `content changed`. */
 function describeChange({ attribute, before, after, deletes }: Change, arrow: string): string {
   if (deletes) return `delete ${attribute}`
@@ -22,7 +30,7 @@ function describeChange({ attribute, before, after, deletes }: Change, arrow: st
   if (before === null) return `+${attribute}${newText === undefined ? '' : ` ${newText}`}`
   if (after === null) return `-${attribute}${oldText === undefined ? '' : ` ${oldText}`}`
   return oldText === undefined || newText === undefined
-    ? `${attribute} changed`
+    ? `${attribute} changed${describeAdditions(before, after)}`
     : `${attribute} ${oldText} ${arrow} ${newText}`
 }
 
