@@ -15,13 +15,25 @@ import type { StoredSnapshot } from './stored-snapshots.ts'
 const { stateDir, etcdMember, kubernetes, initConfig, joinMarker } = nodePaths()
 const stagingDir = `${stateDir}/restore`
 
-/** Defines the shell function `exec_in_image PROGRAM ARG...`, for subshells. etcd's programs are only in its image. */
+/**
+ * Defines the shell function `exec_in_image PROGRAM ARG...`, for subshells. etcd's programs are only in its image.
+ * `ctr run` may succeed without the output of a program that ends at once. So output is taken from `read_in_image`,
+ * which repeats a program that only reads and always prints.
+ */
 const inImageScript = (image: string): string => sh`
 ctr --namespace k8s.io images list --quiet | grep -qxF ${image} || ${raw(pullScript(image))}
 exec_in_image() {
   program=$1; shift
   exec ctr --namespace k8s.io run --rm --mount ${`type=bind,src=${stagingDir},dst=${stagingDir},options=rbind:rw`} \
     ${image} "$program-$$" "/usr/local/bin/$program" "$@" </dev/null
+}
+read_in_image() {
+  for _ in 1 2 3 4 5; do
+    output=$(exec_in_image "$@") || return
+    if [ -n "$output" ]; then printf '%s\n' "$output"; return; fi
+  done
+  echo "ctr has lost the output of $1 five times" >&2
+  return 1
 }`
 
 const socket = `unix://${stagingDir}/etcd.sock`
@@ -38,11 +50,11 @@ server=$!
 trap 'kill $server 2>/dev/null && wait $server || :' EXIT; trap 'exit 143' HUP INT TERM PIPE
 staged() (exec_in_image etcdctl --endpoints ${socket} "$@")
 end=$(($(date +%s) + 300))
-until [ -S ${stagingDir}/etcd.sock ] && alarms=$(staged alarm list 2>/dev/null); do
+until [ -S ${stagingDir}/etcd.sock ] && alarms=$(read_in_image etcdctl --endpoints ${socket} alarm list -w json 2>/dev/null); do
   if ! kill -0 $server 2>/dev/null || [ "$(date +%s)" -gt $end ]; then tail -n 5 ${stagingDir}/etcd.log >&2; exit 1; fi
   sleep 0.5
 done
-if [ -n "$alarms" ]; then
+if echo "$alarms" | grep -q '"alarm"'; then
   staged alarm disarm --command-timeout 60s >&2
   staged compaction --physical 1 --command-timeout 600s >/dev/null 2>&1 || :
   staged defrag --command-timeout 600s >&2
@@ -73,13 +85,12 @@ export async function stageEtcd(
   const peer = `https://${address}:2380`
   const { etcd } = componentVersionsOf(snapshot?.kubernetesVersion ?? backup.kubernetesVersion)
   const script = sh`${raw(inImageScript(etcdImage(etcd)))}
-etcdutl() (exec_in_image etcdutl "$@")
-status=$(etcdutl snapshot status ${file})
+status=$(read_in_image etcdutl snapshot status ${file})
 now=$(date +%s)
 bump=$((now * ${revisionsPerSecond} - $(echo "$status" | cut -d , -f 2)))
-etcdutl snapshot restore ${file} --data-dir ${stagingDir}/etcd --name ${on.host} \
+(exec_in_image etcdutl snapshot restore ${file} --data-dir ${stagingDir}/etcd --name ${on.host} \
   --initial-cluster ${`${on.host}=${peer}`} --initial-advertise-peer-urls ${peer} --initial-cluster-token "restored-$now" \
-  --bump-revision $((bump > 0 ? bump : 1)) --mark-compacted ${snapshot?.isDataFolder ? ['--skip-hash-check'] : []} >&2
+  --bump-revision $((bump > 0 ? bump : 1)) --mark-compacted ${snapshot?.isDataFolder ? ['--skip-hash-check'] : []}) >&2
 ${raw(disarmScript)}`
   on.waiting('etcdutl snapshot restore', 1800)
   await on.run(script, { what: 'etcdutl snapshot restore', timeoutSeconds: 1800 })

@@ -14,10 +14,15 @@ import { findPrograms } from './real-control-plane.ts'
 /** A backup is restored in the image of its own minor. Here, today's programs stand for all of them. */
 const etcdImages = Object.values(kubernetesMinors).map(({ etcd }) => etcdImage(etcd))
 
+/** The real `ctr run` of containerd 2.3.9 rarely loses all output of a short program. This one loses every other. */
 const ctr = `#!/bin/sh
 case "$3 $4" in
   'images list') printf '%s\\n' ${etcdImages.join(' ')} ;;
-  'run --rm') shift 8; exec "$@" ;;
+  'run --rm')
+    shift 8
+    lost=/run/lost-$(echo "$*" | cksum | tr ' ' -)
+    rmdir "$lost" 2>/dev/null || { mkdir "$lost"; exec >/dev/null; }
+    exec "$@" ;;
   'tasks list') if pidof -q etcd; then echo etcd; fi ;;
   'tasks delete') systemctl stop etcd ;;
   *) exit 64 ;;
