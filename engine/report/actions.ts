@@ -124,6 +124,13 @@ const refreshed =
     return reason ? always('restart or reload', object + reason, named('has read'))(changes) : undefined
   }
 
+/** If a command has begun before, `done` holds its state, which is the only reason for running it. */
+const command: Wording = changes => {
+  const state = changes.find(named('done'))?.before
+  const reason = typeof state === 'string' ? `, which an earlier run left ${state}` : ''
+  return always('run', `command %s${reason}`, named('done'))(changes)
+}
+
 export const runnable = (object: string): Wording =>
   firstOf(
     when(
@@ -166,7 +173,7 @@ const catalogue: Wordings = {
     always('check', 'that %s', named('holds')),
   ),
   'authorized-keys': always('update', 'authorized keys %s'),
-  command: always('run', 'command %s', named('done')),
+  command,
   compose: runnable('Compose project %s'),
   directory: thing('directory %s', 'type'),
   fetch: always('fetch', '%s', any),
