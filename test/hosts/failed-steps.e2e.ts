@@ -312,6 +312,8 @@ r.command({ id: 'done', run: 'false', done: 'test -e /srv/old' }), r.fetchFile({
   const runOld = (flags = '', exit = 0) =>
     run(`cp site.mjs ${old.folder}; node ${old.folder}/site.mjs -i lab.yaml ${flags}`, exit)
   await user.write('src/page', 'old')
+  // A private source makes its copy private, which docs/upgrading.md announces.
+  await run('chmod 644 src/page')
   await usePlaybook([...build, playOf('old', list)])
   await runOld()
   for (const flags of ['--check', '', '']) expect(await changes(`${site} ${flags}`)).toEqual([])
