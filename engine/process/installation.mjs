@@ -26,8 +26,17 @@ const isInstallation = folder => existsSync(commandIn(folder))
 /** @param {string} installation */
 const commandIn = installation => join(installation, 'playbooks/lib/cli.mjs')
 
-/** @param {string} installation */
-const versionOf = installation => JSON.parse(readFileSync(join(installation, 'package.json'), 'utf8')).version
+/**
+ * @param {string} installation
+ * @returns {string | undefined} undefined if the installation is damaged
+ */
+function versionOf(installation) {
+  try {
+    return JSON.parse(readFileSync(join(installation, 'package.json'), 'utf8')).version
+  } catch {
+    return undefined
+  }
+}
 
 /** A teacher grades, and presses Tab, in a student's folder, whose installation must not run. */
 const neverHandedOver = ['grade', '__complete']
@@ -36,8 +45,8 @@ const neverHandedOver = ['grade', '__complete']
  * Returns the command of the project's own installation if that replaces this one, and what the user must know. Only
  * the link of `npm install --global` gives way: npx, `andamio env` and a file's path have chosen already.
  * @param {string} link the file that Node was started with
- * @param {string} name the command that was typed
- * @returns {{ command?: string, notices: readonly string[] }}
+ * @param {string} name the command that was typed, or whose help is asked for
+ * @returns {{ command?: string, damaged?: string, notices: readonly string[] }}
  */
 export function chooseInstallation(link, name) {
   const isGlobal =
@@ -47,9 +56,11 @@ export function chooseInstallation(link, name) {
   if (own === root) return { notices }
   const [ours, theirs] = [root, own].map(versionOf)
   if (!isGlobal || neverHandedOver.includes(name)) {
-    if (ours !== theirs) notices.push(`Running andamio ${ours} (${root}), not this project's ${theirs}.`)
+    if (ours !== theirs)
+      notices.push(`Running andamio ${ours} (${root}), not this project's ${theirs ?? 'damaged one'}.`)
     return { notices }
   }
+  if (theirs === undefined) return { damaged: own, notices }
   if (ours !== theirs) notices.push(`Running this project's andamio ${theirs} (${own}), not the global ${ours}.`)
   return { command: commandIn(own), notices }
 }

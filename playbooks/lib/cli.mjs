@@ -5,17 +5,30 @@ import { pathToFileURL } from 'node:url'
 import '../../engine/process/node-version.mjs'
 
 async function main() {
-  if (!hasWorkingFolder()) {
-    process.stderr.write('error   The current folder no longer exists\n')
-    process.stderr.write('next    Change to another one. If it was recreated, enter it again: cd "$PWD"\n')
-    process.exitCode = 64
-    return
-  }
+  if (!hasWorkingFolder())
+    return refuse(
+      'The current folder no longer exists',
+      'Change to another one. If it was recreated, enter it again: cd "$PWD"',
+    )
   const { chooseInstallation } = await import('../../engine/process/installation.mjs')
-  const [, file = '', word = ''] = process.argv
-  const { command, notices } = chooseInstallation(file, word)
+  const [, file = '', word = '', topic = ''] = process.argv
+  const { command, damaged, notices } = chooseInstallation(file, word === 'help' ? topic : word)
+  if (damaged)
+    return refuse(
+      `This project's andamio is damaged: the package.json in ${damaged} is missing or invalid`,
+      "Restore that file, or delete the project's node_modules and run npm install",
+    )
   if (word !== '__complete') for (const notice of notices) process.stderr.write(`${notice}\n`)
   await (command ? import(pathToFileURL(command).href) : import('./dispatch.mjs'))
+}
+
+/**
+ * @param {string} error
+ * @param {string} next
+ */
+function refuse(error, next) {
+  process.stderr.write(`error   ${error}\nnext    ${next}\n`)
+  process.exitCode = 64
 }
 
 function hasWorkingFolder() {

@@ -54,10 +54,24 @@ test.each([
 
 test.each([
   ['grade --help', 'Usage: andamio grade'],
+  ['help grade', 'Usage: andamio grade'],
   ['__complete grad', 'grade\n'],
 ])("%s does not run a submission's installation", async (args, output) => {
   const { stdout } = await type(`${onPath}; cd app; andamio ${args}`, project(version))
   expect(stdout.slice(0, output.length)).toBe(output)
+})
+
+test("a project's damaged installation is named, and does not stop grading", async () => {
+  const files = { ...project(version), 'app/node_modules/andamio/package.json': '{"vers' }
+  expect(await type(`${onPath}; cd app; andamio status`, files)).toEqual({
+    exit: 64,
+    stdout: '',
+    stderr: expect.stringContaining('damaged: the package.json in HOME/app/node_modules/andamio'),
+  })
+  expect(await type(`${onPath}; cd app; andamio grade --help`, files)).toMatchObject({
+    exit: 0,
+    stderr: expect.stringContaining("not this project's damaged one"),
+  })
 })
 
 test('a removed working folder is explained', async () => {
