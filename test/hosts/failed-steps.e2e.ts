@@ -299,7 +299,7 @@ test('behind HAProxy, no request fails during a release that fails on the second
   await run(drift)
 })
 
-test('what 0.6.0 has converged needs nothing, its plan applies, and its shared record stops the run once', async () => {
+test('what 0.6.0 has converged needs nothing, its plan is refused, and its shared record stops one run', async () => {
   const old = await createProjectOf('93d0bd80')
   onTestFinished(old.remove)
   const config = "r.file({ path: '/srv/old.conf', content: v })"
@@ -319,7 +319,8 @@ r.command({ id: 'done', run: 'false', done: 'test -e /srv/old' }), r.fetchFile({
   for (const flags of ['--check', '', '']) expect(await changes(`${site} ${flags}`)).toEqual([])
   await user.write('src/page', 'planned')
   await runOld('--check --out plan.json', 3)
-  await run('node site.mjs --plan plan.json')
+  await run('node site.mjs --plan plan.json', 70, 'out of date', 'sources')
+  expect(await h1.sh('cat /srv/built/page')).toBe('old')
 
   await usePlaybook(databases('shared'))
   await runOld()
