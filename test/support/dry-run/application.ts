@@ -67,7 +67,7 @@ function casesOf({ server, tool, deb, key, site }: Inputs): readonly ContractCas
   const settings = r.editFile({ path: '/etc/app/app.conf', edits })
   const program = r.archive({ ...tool, path: '/opt/tool', owner: 'app' })
   const index = { id: 'index the tool', user: 'app', env: { TOKEN: new Secret('of the index') } }
-  const bootSettings = r.file({ path: '/etc/app/boot.conf', content: 'quiet\n' })
+  const bootSettings = r.file({ path: '/etc/app/boot.conf', content: 'quiet\n', preserve: false })
   const pairs = [
     [
       r.user({ name: 'app', uid: 4800, comment: 'App', password: new Secret('of the test') }),
@@ -115,7 +115,7 @@ function casesOf({ server, tool, deb, key, site }: Inputs): readonly ContractCas
 export const controlFlow: Readonly<Record<string, readonly AnyResource[]>> = {
   'a read': [
     r.read({ id: 'channel', script: 'cat /etc/app/channel', after: [channel] }, name => [
-      r.file({ path: '/etc/app/feed', content: `${name}\n` }),
+      r.file({ path: '/etc/app/feed', content: `${name}\n`, preserve: false }),
       name === 'beta' ? r.file({ path: '/etc/app/beta', content: '' }) : r.fileAbsent('/etc/app/beta'),
     ]),
   ],
@@ -166,7 +166,11 @@ async function play({ folder, sshConfig }: NativeHosts, inputs: Inputs, how: 'ch
     vars: {},
     resources: (_, { facts }) => [
       casesOf(inputs).map(({ wish }) => wish),
-      r.file({ path: '/etc/app/machine', content: r.text`${facts.map(({ architecture }) => architecture)}\n` }),
+      r.file({
+        path: '/etc/app/machine',
+        content: r.text`${facts.map(({ architecture }) => architecture)}\n`,
+        preserve: false,
+      }),
       Object.values(controlFlow),
     ],
   })
