@@ -43,11 +43,14 @@ async function init(folder: string, moreApps = {}): Promise<void> {
   writeFileSync(lab.inventory, stringify({ ...inventory, lab: lab.name, apps: { ...inventory.apps, ...moreApps } }))
 }
 
-/** The page at the first address that a run has printed for an app. */
-async function fetchPrinted({ events }: PlaybookResult): Promise<string> {
+/** The page at the first address that a run has printed for an app. It has a scheme if the app declares HTTP. */
+async function fetchPrinted({ events }: PlaybookResult, declaresHttp = true): Promise<string> {
   const printed = events.flatMap(event => (event.type === 'notice' && event.closing ? event.text : [])).join('\n')
   say(printed)
-  const [, url = 'no address', address] = /^App .*\n(http:[^\s,]+)(?:, with `(\S+))?/m.exec(printed) ?? []
+  const [, scheme, place = 'no address', address] =
+    /^App .*\n(http:\/\/)?([^\s,]+)(?:, with `(\S+))?/m.exec(printed) ?? []
+  expect(scheme).toBe(declaresHttp ? 'http://' : undefined)
+  const url = `http://${place}`
   const { host, hostname } = new URL(url)
   const request = get(url, { hostname: address ?? hostname, headers: { host } })
   const [response] = (await once(request, 'response')) as [IncomingMessage]
@@ -55,12 +58,16 @@ async function fetchPrinted({ events }: PlaybookResult): Promise<string> {
   return text(response)
 }
 
-async function runAndEdit(name: string, files: Files, page = 'site/index.html'): Promise<void> {
+async function runAndEdit(
+  name: string,
+  files: Files,
+  { page = 'site/index.html', declaresHttp = true } = {},
+): Promise<void> {
   const folder = writeProject(name, { ...files, [page]: name })
   await init(folder)
-  expect(await fetchPrinted(await lab.succeed('up', '--yes', '--strict'))).toBe(name)
+  expect(await fetchPrinted(await lab.succeed('up', '--yes', '--strict'), declaresHttp)).toBe(name)
   writeFiles(folder, { [page]: 'edited' })
-  expect(await fetchPrinted(await lab.succeed('up', '--app', name))).toBe('edited')
+  expect(await fetchPrinted(await lab.succeed('up', '--app', name), declaresHttp)).toBe('edited')
 }
 
 const serveSite = (port: number) => `FROM python:3.13-slim AS development
@@ -75,14 +82,18 @@ const web = (container = {}, pod = {}) =>
 test(
   'a Compose service keeps its target, although the last stage has another port',
   () =>
-    runAndEdit('board', {
-      Dockerfile: `${serveSite(3000)}\nFROM nginx:1.27\nCOPY site /usr/share/nginx/html\n`,
-      'compose.yaml': stringify({
-        services: {
-          page: { build: { context: '.', target: 'development' }, ports: ['3000:3000'], volumes: ['./site:/site'] },
-        },
-      }),
-    }),
+    runAndEdit(
+      'board',
+      {
+        Dockerfile: `${serveSite(3000)}\nFROM nginx:1.27\nCOPY site /usr/share/nginx/html\n`,
+        'compose.yaml': stringify({
+          services: {
+            page: { build: { context: '.', target: 'development' }, ports: ['3000:3000'], volumes: ['./site:/site'] },
+          },
+        }),
+      },
+      { declaresHttp: false },
+    ),
   firstUp,
 )
 
@@ -122,7 +133,7 @@ test('a pod may wait for the migration of a post-install hook', () => {
       withMetadata(job('fill', { container: storing('fill', 'store') }), hook),
     ]),
   }
-  return runAndEdit('hooked', files, 'web/site/index.html')
+  return runAndEdit('hooked', files, { page: 'web/site/index.html' })
 })
 
 test('one `up` installs an operator from a URL, and an app that needs it', async () => {
