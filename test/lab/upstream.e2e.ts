@@ -175,7 +175,9 @@ step("up warns of the hosts' outdated password", async () => {
 })
 
 step('away from the campus, up removes the passwords from the hosts without a network', async () => {
-  const findLogins = `grep -rlsE '${passwords.proxy}|"auth"|Authorization = ' /etc/apt /etc/andamio /etc/containerd /.docker || :`
+  // The login of the lab's own registry stays.
+  const findLogins = `own=$(grep Authorization /etc/containerd/certs.d/registry.lab.internal/hosts.toml)
+grep -rasE '${passwords.proxy}|"auth"|Authorization = ' /etc/apt /etc/andamio /etc/containerd /.docker | grep -avF "\${own:?}" | cut -d: -f1 || :`
   expect(await lab.on('worker1', findLogins)).toContain('upstream.env')
   await campus.end()
   await lab.extend({ apps: { web: './web' }, vars: { upstream: { ...campus.variables, proxy: null, registries: {} } } })
