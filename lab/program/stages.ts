@@ -191,7 +191,7 @@ export function createStages({ job, ownRoles, deployment, mayOverlap }: StageCon
     cleanUp: () =>
       select({
         lab: [withdrawClaimsExport(), withdrawFormerExports(), forgetMetalLb()],
-        watch: [nameBuiltImages(), removeOldBuilds()],
+        watch: [nameBuiltImages(), removeOldBuilds({ afterManifests: true })],
       }),
 
     /** Plays the inventory's other `roles:`. */

@@ -13,6 +13,7 @@ import { playRoles } from '../../engine/play/plays/play-roles.ts'
 import type { Run } from '../../engine/play/run/run.ts'
 import { labOf, strictProvider } from '../../engine/play/testing/lab.ts'
 import { createRun } from '../../engine/play/testing/runs.ts'
+import { keyOf } from '../../engine/resource/converge.ts'
 import { present } from '../../engine/resource/resource.ts'
 import { sha256 } from '../../engine/resources/content.ts'
 import { sh } from '../../engine/shell/sh.ts'
@@ -20,7 +21,7 @@ import { cluster } from '../../kube/api/cluster.ts'
 import { imageContext } from '../../kube/images/context.ts'
 import { push as pushImage } from '../../kube/images/image.ts'
 import { basicAuthorization } from '../../kube/registry/authorization.ts'
-import { pinBuilds, readBuildLog } from '../../kube/registry/builds.ts'
+import { pinBuilds, readBuildLog, updateBuildLog } from '../../kube/registry/builds.ts'
 import { RegistryClient } from '../../kube/registry/client.ts'
 import { labRegistry, openRegistryIdentity, pullLogin, registryFact } from '../../kube/registry/identity.ts'
 import type { Image } from '../../kube/registry/oci-layout.ts'
@@ -292,4 +293,22 @@ step('over 200 pushes the size levels off, and the rollout history and the backu
   say(`KiB after every 40 pushes: ${sizes.join(', ')}`)
   expect(sizes.at(-1)).toBeLessThan(1.1 * Number(sizes[0]))
   await pull([...needed, ...[...history(), built.length - 1].map(referenceOf)])
+})
+
+step('a repair puts a collection off, but neither the name of a build nor the manifests of --watch do', async () => {
+  async function editAfter(target: string, kind: string, options = {}): Promise<readonly string[]> {
+    await updateBuildLog(stateFolder, ({ builds }) => ({ builds, pushesSinceCollection: 9 }))
+    built.push(makeImage())
+    return perform(async run => {
+      await pushEdit(run)
+      run.results.count(target, 'changed')
+      run.results.changedOn(target).add(keyOf({ kind, id: 'web' }))
+      await removeOldBuilds(options).perform(run)
+    })
+  }
+  const oldest = (...ages: readonly number[]) => ages.map(age => referenceOf(built.length - 1 - age))
+  await editAfter('nfs', 'built-names')
+  expect(await editAfter('nfs', 'systemd-unit')).toEqual([])
+  expect(await editAfter('nfs', 'built-names')).toEqual(oldest(13, 12))
+  expect(await editAfter(cluster.name, 'manifest', { afterManifests: true })).toEqual(oldest(12))
 })

@@ -30,7 +30,6 @@ import { imagesForLab } from '../../../roles/images/role.ts'
 import { manifestObjects } from '../../../roles/manifests/role.ts'
 import { registry as registryRole } from '../../../roles/registry/role.ts'
 import { storeKeptTags } from '../../migrations/03-image-tags.ts'
-import { hasChangedLab } from '../../steps/cluster/network-repair.ts'
 import { isRestore } from '../../steps/storage/export-move.ts'
 import { tryReadOn } from '../../steps/storage/host-data.ts'
 import { findBackedUpBuilds } from '../backup/history.ts'
@@ -62,7 +61,7 @@ export const prepareRegistry = (): Step =>
       if (!run.lab.apps && withoutNewest(builds).length === 0) return
       if ((await listNearlyFullDisks(run, host, quote(folderOn(run, host)))).length === 0) return
       const uploads = sh`find ${folderOn(run, host)} -path '*/_uploads/*' -name data -size +0 -print -quit`
-      await collectGarbage(run, Boolean((await tryReadOn(run, host, uploads))?.trim()))
+      if (!isRepairing(run)) await collectGarbage(run, Boolean((await tryReadOn(run, host, uploads))?.trim()))
     },
   })
 
@@ -71,8 +70,11 @@ async function removeUploads(run: Run, host: string): Promise<void> {
   await on.run(uploadRemovalScript(folderOn(run, host)), { what: 'remove the uploads of a failed push' })
 }
 
-/** Runs after the pushes. Before manifests are applied, it finds the same builds as check mode. */
-export const removeOldBuilds = (): Step =>
+/**
+ * Runs after the pushes. Before manifests are applied, it finds the same builds as check mode. `--watch` has no plan to
+ * agree with, and runs it `afterManifests`.
+ */
+export const removeOldBuilds = ({ afterManifests }: { readonly afterManifests?: boolean } = {}): Step =>
   defineStep({
     title,
     plays: [title],
@@ -85,16 +87,26 @@ export const removeOldBuilds = (): Step =>
       const pushes = [...run.results.changedOn(registry.name)].filter(key => key.startsWith(prefix))
       if (pushes.length === 0 || isRestore(run)) return
       const { pushesSinceCollection } = await readBuildLog(run.stateFolder)
-      if (pushesSinceCollection + (run.options.check ? pushes.length : 0) >= pushesPerCollection)
-        await collectGarbage(run)
+      const isDue = pushesSinceCollection + (run.options.check ? pushes.length : 0) >= pushesPerCollection
+      if (isDue && (afterManifests || !isRepairing(run))) await collectGarbage(run)
     },
   })
 
 const hasCollected = (run: Run): boolean => run.results.changedOn(registry.name).has(keyOf(collection))
 
+/**
+ * The plan for a lab that is stopped or needs a repair cannot know which builds are used. The names of built images
+ * change with every push of an app, and are no repair.
+ */
+function isRepairing({ hosts, results }: Run): boolean {
+  const isName = (key: string): boolean => key.startsWith(keyOf({ kind: 'built-names', id: '' }))
+  return [cluster.name, ...hosts.inGroup('all')].some(
+    target => (results.counts.get(target)?.changed ?? 0) > [...results.changedOn(target)].filter(isName).length,
+  )
+}
+
 async function collectGarbage(run: Run, hasUploads = false): Promise<void> {
-  // The plan for a lab that is stopped or needs a repair cannot know which builds are used.
-  if (hasCollected(run) || run.hosts.isPartial || run.options.onlyRoles || hasChangedLab(run)) return
+  if (hasCollected(run) || run.hosts.isPartial || run.options.onlyRoles) return
   const { builds } = await readBuildLog(run.stateFolder)
   // Nodes may keep a mixed build, so its record stays.
   const old = withoutNewest(withoutCurrent(run, builds)).filter(({ isMixed }) => !isMixed)
