@@ -30,6 +30,7 @@ import { imagesForLab } from '../../../roles/images/role.ts'
 import { manifestObjects } from '../../../roles/manifests/role.ts'
 import { registry as registryRole } from '../../../roles/registry/role.ts'
 import { storeKeptTags } from '../../migrations/03-image-tags.ts'
+import { hasChangedLab } from '../../steps/cluster/network-repair.ts'
 import { isRestore } from '../../steps/storage/export-move.ts'
 import { tryReadOn } from '../../steps/storage/host-data.ts'
 import { findBackedUpBuilds } from '../backup/history.ts'
@@ -61,7 +62,7 @@ export const prepareRegistry = (): Step =>
       if (!run.lab.apps && withoutNewest(builds).length === 0) return
       if ((await listNearlyFullDisks(run, host, quote(folderOn(run, host)))).length === 0) return
       const uploads = sh`find ${folderOn(run, host)} -path '*/_uploads/*' -name data -size +0 -print -quit`
-      if (!isRepairing(run)) await collectGarbage(run, Boolean((await tryReadOn(run, host, uploads))?.trim()))
+      await collectGarbage(run, { hasUploads: Boolean((await tryReadOn(run, host, uploads))?.trim()) })
     },
   })
 
@@ -74,7 +75,7 @@ async function removeUploads(run: Run, host: string): Promise<void> {
  * Runs after the pushes. Before manifests are applied, it finds the same builds as check mode. `--watch` has no plan to
  * agree with, and runs it `afterManifests`.
  */
-export const removeOldBuilds = ({ afterManifests }: { readonly afterManifests?: boolean } = {}): Step =>
+export const removeOldBuilds = ({ afterManifests = false }: { readonly afterManifests?: boolean } = {}): Step =>
   defineStep({
     title,
     plays: [title],
@@ -88,25 +89,17 @@ export const removeOldBuilds = ({ afterManifests }: { readonly afterManifests?: 
       if (pushes.length === 0 || isRestore(run)) return
       const { pushesSinceCollection } = await readBuildLog(run.stateFolder)
       const isDue = pushesSinceCollection + (run.options.check ? pushes.length : 0) >= pushesPerCollection
-      if (isDue && (afterManifests || !isRepairing(run))) await collectGarbage(run)
+      if (isDue) await collectGarbage(run, { afterManifests })
     },
   })
 
 const hasCollected = (run: Run): boolean => run.results.changedOn(registry.name).has(keyOf(collection))
 
-/**
- * The plan for a lab that is stopped or needs a repair cannot know which builds are used. The names of built images
- * change with every push of an app, and are no repair.
- */
-function isRepairing({ hosts, results }: Run): boolean {
-  const isName = (key: string): boolean => key.startsWith(keyOf({ kind: 'built-names', id: '' }))
-  return [cluster.name, ...hosts.inGroup('all')].some(
-    target => (results.counts.get(target)?.changed ?? 0) > [...results.changedOn(target)].filter(isName).length,
-  )
-}
-
-async function collectGarbage(run: Run, hasUploads = false): Promise<void> {
+async function collectGarbage(run: Run, { hasUploads = false, afterManifests = false }): Promise<void> {
   if (hasCollected(run) || run.hosts.isPartial || run.options.onlyRoles) return
+  // The plan for a lab that is stopped or needs a repair cannot know which builds are used. The names of built images
+  // change with every push of an app, and are no repair.
+  if (!afterManifests && hasChangedLab(run, 'built-names')) return
   const { builds } = await readBuildLog(run.stateFolder)
   // Nodes may keep a mixed build, so its record stays.
   const old = withoutNewest(withoutCurrent(run, builds)).filter(({ isMixed }) => !isMixed)

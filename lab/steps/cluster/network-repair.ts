@@ -6,6 +6,7 @@ import { playList } from '../../../engine/play/plays/play-roles.ts'
 import { defineStep, findExcludedApiHost, type Step, withPlay } from '../../../engine/play/plays/step.ts'
 import type { Run } from '../../../engine/play/run/run.ts'
 import { notYet, pollUntil } from '../../../engine/process/poll.ts'
+import { keyOf } from '../../../engine/resource/converge.ts'
 import { present, type Resource, unknown } from '../../../engine/resource/resource.ts'
 import { sh } from '../../../engine/shell/sh.ts'
 import { apiAddressOf, cluster, controlPlaneGroup } from '../../../kube/api/cluster.ts'
@@ -40,8 +41,15 @@ export const canTestNetwork = (run: Run): boolean =>
   ![...run.results.counts.values()].some(({ failed }) => failed > 0)
 
 /** Whether the run has changed a host or the cluster so far, or would have in check mode. */
-export const hasChangedLab = (run: Run): boolean =>
-  [cluster.name, ...run.hosts.inGroup('all')].some(target => run.results.counts.get(target)?.changed)
+export function hasChangedLab({ hosts, results }: Run, exceptKind?: string): boolean {
+  const countExcepted = (target: string): number =>
+    exceptKind
+      ? [...results.changedOn(target)].filter(key => key.startsWith(keyOf({ kind: exceptKind, id: '' }))).length
+      : 0
+  return [cluster.name, ...hosts.inGroup('all')].some(
+    target => (results.counts.get(target)?.changed ?? 0) > countExcepted(target),
+  )
+}
 
 /** Saves a converged run from sending the same requests again at its end. */
 export const runsWithHealthyNetwork = new WeakSet<Run>()
